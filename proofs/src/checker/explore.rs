@@ -9,7 +9,7 @@ mod stepper;
 
 pub(crate) use erased::Erased;
 #[doc(hidden)]
-pub use mapped::{Mapped, MappedCall, SpecStep};
+pub use mapped::{Mapped, MappedCall, SpecStep, StepName};
 pub(crate) use served::{Budget, serve};
 pub use snapshot::{ActorView, Field};
 pub(crate) use snapshot::{changed_fields, field_lines};

@@ -4,7 +4,7 @@ use super::overview::{Overview, of_chain, of_ring};
 use super::{AnyMutant, Follow};
 use crate::catalogue::{self, Entry, Lack, Steps, Subject};
 use crate::checker::explore::{
-    ActorView, Mapped, MappedCall, Position, Sight, SpecStep, Stepper, downcast, serve,
+    ActorView, Mapped, MappedCall, Position, Sight, StepName, Stepper, downcast, serve,
     shortest_violation, until_violated,
 };
 use crate::checker::liveness;
@@ -251,19 +251,21 @@ impl Variant {
     /// Returns the specifications' steps for an action. The refinement check counts a chain's
     /// `sync` when a handler saves. Here it appears when the entry reaches a slow disk.
     fn mapped(&self, state: &dyn Position, place: usize, names: &[String]) -> Mapped {
-        let mut mapped = state.spec_steps(place);
+        let mut calls = state.spec_steps(place).calls;
         let next = state.after(place).and_then(|next| self.overview(&*next, names));
         for node in next.filter(|next| next.key.is_none()).into_iter().flat_map(|next| next.nodes) {
-            let (actor, sync) = (node.name, SpecStep { specification: "chain", step: "sync" });
+            let (actor, sync) = (node.name, StepName { specification: "chain", step: "sync" });
             if node.log.iter().any(|entry| entry.status == "in memory") {
-                let own = mapped.calls.iter_mut().filter(|call| call.actor == actor);
+                let own = calls.iter_mut().filter(|call| call.actor == actor);
                 own.for_each(|call| call.steps.retain(|step| *step != sync));
             }
             if state.action(place) == format!("{actor}: sync") {
                 let call = MappedCall { actor, handler: None, steps: vec![sync], departure: None };
-                mapped.calls.insert(0, call);
+                calls.insert(0, call);
             }
         }
+        let mut mapped = Mapped::default();
+        calls.into_iter().for_each(|call| mapped.push(call));
         mapped
     }
 

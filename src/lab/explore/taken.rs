@@ -3,7 +3,7 @@
 
 use crate::lab::page::escaped;
 use crate::lab::{source, spec};
-use chainring_proofs::checker::explore::{Mapped, MappedCall, SpecStep};
+use chainring_proofs::checker::explore::{Mapped, MappedCall, StepName};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
@@ -17,7 +17,7 @@ pub fn names(mapped: &Mapped) -> String {
 /// sentence says what the step does, and a click shows why its guards are there.
 pub fn explain(taken: &[Mapped]) -> String {
     let calls: Vec<_> = taken.iter().flat_map(|it| &it.calls).collect();
-    let departures: Vec<_> = calls.iter().flat_map(|it| &it.departure).collect();
+    let departures: Vec<_> = taken.iter().flat_map(|it| &it.departures).collect();
     let (main, beside) = split(&calls);
     let mut html = "<div class=\"taken\"><h2>In the specification, that was</h2>".to_string();
     if main.is_empty() && departures.is_empty() {
@@ -77,7 +77,7 @@ fn pair(call: &MappedCall) -> String {
         Some(handler) => source::of_handler(handler),
         None => "<p>No handler runs: the runtime syncs what a handler has saved.</p>".to_string(),
     };
-    let step = |it: &SpecStep| {
+    let step = |it: &StepName| {
         Some(source::of_specification(spec::named(it.specification).ok()?, it.step))
     };
     let (main, beside) = split(&[call]);
@@ -89,8 +89,8 @@ fn pair(call: &MappedCall) -> String {
     format!("<div class=\"pair\"><div>{code}</div><div>{steps}</div></div>")
 }
 
-fn describe(kind: SpecStep, calls: &[&MappedCall]) -> String {
-    let SpecStep { specification, step } = kind;
+fn describe(kind: StepName, calls: &[&MappedCall]) -> String {
+    let StepName { specification, step } = kind;
     let actors = actors(calls.iter().copied().filter(|call| call.steps.contains(&kind)));
     let comment = spec::named(specification).ok().and_then(|it| it.comment(step));
     let comment = prose(comment.unwrap_or_default());
@@ -117,7 +117,7 @@ pub fn prose(text: &str) -> String {
 }
 
 /// Returns the first step of each name.
-fn distinct(calls: &[&MappedCall]) -> Vec<SpecStep> {
+fn distinct(calls: &[&MappedCall]) -> Vec<StepName> {
     let mut steps = Vec::new();
     for step in calls.iter().flat_map(|call| &call.steps) {
         if !steps.contains(step) {
@@ -128,8 +128,8 @@ fn distinct(calls: &[&MappedCall]) -> Vec<SpecStep> {
 }
 
 /// Sets the steps of the other specifications apart from those of the chain or the ring, if any.
-fn split(calls: &[&MappedCall]) -> (Vec<SpecStep>, Vec<SpecStep>) {
+fn split(calls: &[&MappedCall]) -> (Vec<StepName>, Vec<StepName>) {
     let steps = distinct(calls);
-    let is_main = |step: &SpecStep| ["chain", "ring"].contains(&step.specification);
+    let is_main = |step: &StepName| ["chain", "ring"].contains(&step.specification);
     steps.iter().partition(|step| is_main(step) || !steps.iter().any(is_main))
 }

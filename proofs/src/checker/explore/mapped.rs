@@ -7,7 +7,18 @@ use stateright::actor::Id;
 
 /// A step of a specification.
 #[derive(Clone, Copy, Debug, PartialEq)]
+pub struct StepName {
+    /// The specification's name.
+    pub specification: &'static str,
+    /// The step's name.
+    pub step: &'static str,
+}
+
+/// A step of a specification that an actor takes.
+#[derive(Clone, Debug, PartialEq)]
 pub struct SpecStep {
+    /// The actor's name.
+    pub actor: String,
     /// The specification's name.
     pub specification: &'static str,
     /// The step's name.
@@ -22,7 +33,7 @@ pub struct MappedCall {
     /// The handler. A disk's sync has none, nor has an actor without a specification.
     pub handler: Option<Handler>,
     /// The steps of the specifications, in order.
-    pub steps: Vec<SpecStep>,
+    pub steps: Vec<StepName>,
     /// How the call breaks its specification, or why it is exempt from it.
     pub departure: Option<String>,
 }
@@ -32,6 +43,10 @@ pub struct MappedCall {
 pub struct Mapped {
     /// The step's calls, in order.
     pub calls: Vec<MappedCall>,
+    /// The steps of all calls, in order.
+    pub steps: Vec<SpecStep>,
+    /// The departures of all calls.
+    pub departures: Vec<String>,
 }
 
 impl Mapped {
@@ -53,9 +68,18 @@ impl Mapped {
                 }
             };
             let steps =
-                taken.into_iter().map(|(specification, step)| SpecStep { specification, step });
-            mapped.calls.push(MappedCall { actor, handler, steps: steps.collect(), departure });
+                taken.into_iter().map(|(specification, step)| StepName { specification, step });
+            mapped.push(MappedCall { actor, handler, steps: steps.collect(), departure });
         }
         mapped
+    }
+
+    /// Adds a call after the others.
+    pub(crate) fn push(&mut self, call: MappedCall) {
+        for &StepName { specification, step } in &call.steps {
+            self.steps.push(SpecStep { actor: call.actor.clone(), specification, step });
+        }
+        self.departures.extend(call.departure.clone());
+        self.calls.push(call);
     }
 }
