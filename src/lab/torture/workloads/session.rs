@@ -3,6 +3,7 @@
 use super::{Outcome, Sent};
 use crate::lab::torture::nodes::Doors;
 use chainring_client::Connection;
+use chainring_commands::NODE_FAILED;
 use chainring_proofs::simulate::dice::Dice;
 use redis::{Cmd, ConnectionLike, Value};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -134,7 +135,10 @@ pub fn is_refusal(reply: &Value) -> bool {
     // A new cluster has fixed limits on scripts until it has raised its feature level.
     let is_fixed = |why: &str| why.contains("script exceeded its") && !why.contains("[limits]");
     let is_early = error.details().is_some_and(is_fixed);
+    // Torture kills nodes in the middle of scripts. A node that ends by itself fails the run.
+    let is_fatal = Some(error.code()).zip(error.details()) == NODE_FAILED.split_once(' ');
     is_early
+        || is_fatal
         || ["TRYAGAIN", "OOM"].contains(&error.code())
         || error.code() == "EXECABORT" && lacks_room
 }
@@ -252,5 +256,21 @@ impl<'a> Session<'a> {
     ) -> Option<(Sent, Option<T>)> {
         let exchange = self.send(std::slice::from_ref(command))?;
         Some(self.settle(&exchange, (command, exchange.replies.first()), read))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn error(text: &str) -> Value {
+        redis::parse_redis_value(format!("-{text}\r\n").as_bytes()).unwrap()
+    }
+
+    #[test]
+    fn a_command_whose_node_was_killed_must_have_had_no_effect() {
+        assert!(is_refusal(&error(NODE_FAILED)));
+        assert!(!is_refusal(&error("ERR a node failed")));
+        assert!(!is_refusal(&error("UNKNOWN the write may have taken effect")));
     }
 }
