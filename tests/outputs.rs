@@ -47,8 +47,8 @@ fn what_would_be_ignored_is_refused() {
     for (line, code, why) in [
         ("check --list --seeds 7", 64, "--seeds has no effect without --simulate"),
         ("check --list --crashes 1", 64, "--crashes has no effect without --from"),
-        ("check chain-one --replicas 2", 64, "--replicas has no effect without `chain` or `ring`"),
-        ("check --walk ring --max-time 5", 64, "--max-time has no effect with --walk"),
+        ("check chain-one --replicas 2", 64, "--replicas has no effect without --walk or `chain`"),
+        ("check --walk ring --max-memory 1GiB", 64, "--max-memory has no effect with --walk"),
         ("check --list --mutant any", 64, "--mutant has no effect with --list"),
         ("check --from trace --json", 64, "--json has no effect with --from"),
         ("check --simulate chain --trace --json", 64, "--trace has no effect with --json"),
