@@ -3,8 +3,8 @@
 use super::{Outcome, Sent};
 use crate::lab::torture::nodes::Doors;
 use chainring_client::Connection;
-use chainring_commands::NODE_FAILED;
 use chainring_proofs::simulate::dice::Dice;
+use chainring_tools::pages::is_node_failure;
 use redis::{Cmd, ConnectionLike, Value};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
@@ -136,7 +136,7 @@ pub fn is_refusal(reply: &Value) -> bool {
     let is_fixed = |why: &str| why.contains("script exceeded its") && !why.contains("[limits]");
     let is_early = error.details().is_some_and(is_fixed);
     // Torture kills nodes in the middle of scripts. A node that ends by itself fails the run.
-    let is_fatal = Some(error.code()).zip(error.details()) == NODE_FAILED.split_once(' ');
+    let is_fatal = is_node_failure(&error.clone().into());
     is_early
         || is_fatal
         || ["TRYAGAIN", "OOM"].contains(&error.code())
@@ -262,6 +262,7 @@ impl<'a> Session<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use chainring_commands::NODE_FAILED;
 
     fn error(text: &str) -> Value {
         redis::parse_redis_value(format!("-{text}\r\n").as_bytes()).unwrap()
