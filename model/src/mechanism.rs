@@ -239,6 +239,8 @@ mechanisms! {
     FollowerBound = "only the head bounds its window",
     /// Ring: a new replica keeps the rows that it fetched in earlier views of the same rebalancing.
     FetchedKept = "each joint view erases the fetched rows",
+    /// Ring: the survivors of a forced removal fetch from each other, also if no node joins them.
+    SurvivorsFetch = "survivors of a forced removal fetch nothing",
 }
 
 mechanisms! {

@@ -135,17 +135,13 @@ impl Replicated for chain::View {
 }
 
 impl Replicated for ring::View {
-    /// Returns whether so few replicas of one of `replica`'s sets in the old ring answer that a
-    /// write may have missed them all. Force-removed replicas count as unreachable.
-    ///
-    /// A write may have missed fewer than half of a full set. That also counts in a ring with fewer
-    /// members than `replicas`, since the survivors of a forced removal may fetch nothing.
+    /// Returns whether `replica` is part of an unreachable majority of some replica set in the old
+    /// ring, which may be alone in holding a write. Force-removed replicas count as unreachable.
     fn may_need(&self, replica: Id, answering: &BTreeSet<Id>) -> bool {
-        let answers = |id: &&Id| !self.lost.contains(id) && answering.contains(id);
-        let are_few =
-            |set: &[Id]| 2 * set.iter().filter(answers).count() < self.old.replicas.into();
+        let is_absent = |id: &Id| self.lost.contains(id) || !answering.contains(id);
         let mut sets = self.old.tokens.keys().map(|token| self.old.replicas(*token));
-        !self.lost.contains(&replica) && sets.any(|set| set.contains(&replica) && are_few(&set))
+        !self.lost.contains(&replica)
+            && sets.any(|set| set.contains(&replica) && is_majority(&set, is_absent))
     }
 }
 
@@ -294,9 +290,8 @@ mod tests {
         assert!(needs(&[1, 2, 3, 4, 5], 3, &[], &[3, 4, 5]), "one range is enough");
         assert!(needs(&[1, 2, 3], 3, &[], &[2]));
         assert!(!needs(&[1, 2], 2, &[], &[2]), "each write is on both");
-        assert!(needs(&[1, 2], 3, &[], &[2]), "the third replica may have been force-removed");
-        assert!(needs(&[1, 2, 3], 5, &[], &[2, 3]), "and so may the fourth and the fifth");
-        assert!(!needs(&[1, 2, 3, 4], 5, &[], &[2, 3, 4]));
+        assert!(!needs(&[1, 2, 3], 5, &[], &[2, 3]), "each write is on two of the three");
+        assert!(needs(&[1, 2, 3], 5, &[], &[2]));
         assert!(needs(&[1, 2, 3], 1, &[], &[2, 3]));
         assert!(!needs(&[2, 3, 4], 3, &[], &[2]), "it is outside the ring");
         assert!(!needs(&[1, 2, 3], 3, &[1], &[2]), "it was force-removed");

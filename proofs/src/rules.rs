@@ -50,6 +50,7 @@ const CONTROLS: &[(Rule, &str, Claim, Option<&str>)] = &[
     (Rule::PromiseSynced, "ring-sync-rivals", Claim::OneLineage, None),
     (Rule::FloorRaised, "ring-purge-twice", Claim::Linearizable, None),
     (Rule::FetchedKept, "ring-reform-move", Claim::Linearizable, None),
+    (Rule::SurvivorsFetch, "ring-reform-five", Claim::Linearizable, None),
     (Rule::StandbyAbstains, "change-removed", Claim::OneView, None),
     (Rule::ChangeEndsGrants, "change-leases", Claim::LeasesEnd, None),
     (Rule::GrantsInEpoch, "change-leases", Claim::LeasesEnd, None),

@@ -288,7 +288,7 @@ pub fn explain_objection(objection: Objection, cluster: &Cluster, node: &NodeCon
              writes: start a member, or see `chainring help force-remove`"
         ),
         (Objection::Needed, Protocol::Ring) => format!(
-            "too few replicas of some keys answer, so node {id} may have the last copy of \
+            "most replicas of some keys are down, so node {id} may have the last copy of \
              acknowledged writes. Start every node that has its disk. If none has, give those \
              writes up with `chainring force-remove --all`, and try again"
         ),

@@ -197,13 +197,14 @@ impl View {
     /// Tells whether `id` has to fetch a position before it may vote on it: it joins the replica
     /// set, or the set changes its size. (With equal sizes, a new majority either includes a new
     /// replica, which has fetched everything, or is also an old majority. With unequal sizes it may
-    /// be neither.)
+    /// be neither.) The survivors of a forced removal fetch too, since a write may be on only one.
     pub fn must_fetch(&self, position: u64, id: Id) -> bool {
         if self.is_stable() {
             return false;
         }
         let (old, new) = (self.old_replicas(position), self.new.replicas(position));
-        new.contains(&id) && (!old.contains(&id) || old.len() != new.len())
+        let has_lost = || self.old.replicas(position) != old;
+        new.contains(&id) && (!old.contains(&id) || old.len() != new.len() || has_lost())
     }
 
     /// Splits the hash space at every token of either ring, so that each range has fixed replica

@@ -132,7 +132,9 @@ impl Setup {
         // With slow disks the crashing node is chosen in advance, which breaks node symmetry.
         let is_even = !is_torn && !self.syncs;
         let symmetric = if is_even { self.symmetric_nodes() } else { Vec::new() };
-        Reductions::of(actors, mechanisms, self.lossy, self.sweeps || is_torn, symmetric)
+        // After a forced removal from a large replica set, a fetch needs more than a majority.
+        let one_by_one = self.sweeps || is_torn || self.reform && self.replicas > 3;
+        Reductions::of(actors, mechanisms, self.lossy, one_by_one, symmetric)
     }
 
     /// Returns the system under every permutation of its symmetric nodes.

@@ -1423,5 +1423,21 @@ fn reforms() -> Vec<Named> {
                 .attempts(3)
                 .reached([NewRingServes]),
         ),
+        entry(
+            "ring-reform-five",
+            "two of five replicas are force-removed: a write that one survivor has is kept",
+            Setup {
+                ring: (0..5).collect(),
+                replicas: 5,
+                ..Setup::new([Client::new(0, [Op::Get])])
+            }
+            .nodes(5)
+            .planted([2, 3, 4], value)
+            .gone([3, 4])
+            .reform()
+            .views(1, 1)
+            .attempts(1)
+            .reached([ReadFound]),
+        ),
     ]
 }

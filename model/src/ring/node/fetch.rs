@@ -77,6 +77,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             if !self.keeps(Mechanism::FetchEachView) && last.must_fetch(span.upto, id) {
                 continue;
             }
+            if !self.keeps(Rule::SurvivorsFetch) && !state.view.lost.is_empty() {
+                continue;
+            }
             let begun = Transfer { from: span.from, begun: true, ..Transfer::default() };
             let stale = plan::subtract(span, &fetched);
             if state.view.old_replicas(span.upto).contains(&id) {

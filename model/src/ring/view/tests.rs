@@ -223,6 +223,13 @@ fn an_operator_gives_up_who_is_gone() {
     assert!(!view.heeds(Id::from(operator), &stale));
 }
 
+#[test]
+fn survivors_fetch_although_no_node_joins_them() {
+    let ring = |members| Ring::with(ids(0..members), 1, 5);
+    let view = View { lost: ids([3, 4]), ..View::joint(2, ring(5), ring(3)) };
+    assert_eq!(view.newcomers(), ids(0..3));
+}
+
 /// The ring still waits for a failed node that the operator did not name, so data that only this
 /// node holds is not lost.
 #[test]

@@ -37,7 +37,7 @@ pub(super) fn systems() -> [System; 2] {
             "roster-views-ring",
             "5 nodes and 3 changes of a ring's view: joins, departures, forced removals, other \
              coordinators; any nodes silent",
-            1_500,
+            1_470,
             |fault| Views::<ring::View> { changes: 3, fault, protocol: PhantomData },
             &[
                 ("a ring's newcomer counts as a copy", Fault::TrustsTarget, KEPT),
