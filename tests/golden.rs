@@ -22,6 +22,7 @@ use chainring_model::extension::{Extension, FIRST_BYTE, Packet};
 use chainring_model::kv::{self, Op, OpId, Outcome, Refusal};
 use chainring_model::membership;
 use chainring_model::ring;
+use chainring_model::ring::group::{KeyVote, ReadKeys, Votes};
 use chainring_model::store::OrderedKey;
 use chainring_model::witness;
 use chainring_runtime::codec;
@@ -598,12 +599,15 @@ fn witnesses(lines: &mut Lines) {
 
 fn extensions(lines: &mut Lines) {
     let (round, after) = (300, Some(chain::Key::Data(key())));
+    let vote = KeyVote { accepted: ballot(7), voted: true, value: Some(value()) };
     variants! { lines.extension, Extension as "Extension",
         AuditQuestion: Of::AuditQuestion { epoch: 5, round, committed: 7, after, upto: None };
         AuditAnswer: Of::AuditAnswer { round, digests: vec![Some(9), None] };
         Busy: Of::Busy;
         Backlog: Of::Backlog;
         Executing: Of::Executing { command: Some(300) };
+        ReadKeys: Of::ReadKeys(ReadKeys { epoch: 5, id: op_id(), keys: vec![(key(), true)] });
+        Votes: Of::Votes(Votes { id: op_id(), votes: vec![Some(vote), None] });
     }
 }
 

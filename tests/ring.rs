@@ -1,6 +1,7 @@
 //! Real processes that form a ring: what it promises its users, while nodes die, come and go.
 
 mod deletes;
+mod groups;
 mod survivors;
 
 use crate::harness::{Cluster, Protocol, Setup, Stop, answer, chainring, eventually, output, run};

@@ -91,4 +91,6 @@ features! {
     carries_memory: THREE,
     /// Whether nodes open QUIC connections to each other.
     has_quic: THREE,
+    /// Whether a ring's replicas answer reads of many keys.
+    reads_in_groups: THREE,
 }

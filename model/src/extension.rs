@@ -13,6 +13,7 @@
 //! the compiler finds each place that must handle a new message.
 
 use crate::chain;
+use crate::ring::group::{ReadKeys, Votes};
 use serde::de::value::EnumAccessDeserializer;
 use serde::de::{DeserializeSeed, EnumAccess, IntoDeserializer, VariantAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -45,6 +46,10 @@ pub enum Extension {
     /// The sending replica has been executing this command for long, or no longer executes any:
     /// see [`fatal`](crate::fatal).
     Executing { command: Option<u64> },
+    /// A client asks a ring's replica for its votes on a [group](crate::ring::group) of keys.
+    ReadKeys(ReadKeys),
+    /// The answer to a `ReadKeys`.
+    Votes(Votes),
 }
 
 /// The facts that a node needs to send or accept an extension.
@@ -54,29 +59,33 @@ pub struct Listed {
     pub number: u8,
     /// The feature level from which all nodes understand it.
     pub level: u32,
-    /// Its maximum encoded size. A node drops a longer one before decoding it.
+    /// Its maximum encoded size. A longer one is dropped: before it is decoded, or by its actor.
     pub max_bytes: usize,
 }
 
 /// All extensions, in the order of their variants.
-pub const LIST: [Listed; 5] = [
+pub const LIST: [Listed; 7] = [
     Listed { number: 0, level: 1, max_bytes: 4096 }, // AuditQuestion
     Listed { number: 1, level: 1, max_bytes: 4096 }, // AuditAnswer
     Listed { number: 2, level: 2, max_bytes: 2 },    // Busy
     Listed { number: 3, level: 3, max_bytes: 2 },    // Backlog
     Listed { number: 4, level: 3, max_bytes: 12 },   // Executing
+    Listed { number: 5, level: 3, max_bytes: 128 << 10 }, // ReadKeys
+    Listed { number: 6, level: 3, max_bytes: 2 << 20 }, // Votes
 ];
 
 impl Extension {
     /// Returns this message's row of [`LIST`].
     pub fn listed(&self) -> Listed {
-        let [question, answer, busy, backlog, executing] = LIST;
+        let [question, answer, busy, backlog, executing, read_keys, votes] = LIST;
         match self {
             Extension::AuditQuestion { .. } => question,
             Extension::AuditAnswer { .. } => answer,
             Extension::Busy => busy,
             Extension::Backlog => backlog,
             Extension::Executing { .. } => executing,
+            Extension::ReadKeys(_) => read_keys,
+            Extension::Votes(_) => votes,
         }
     }
 
@@ -93,6 +102,14 @@ pub enum Packet<M> {
     Released(M),
     /// A newer message. Senders construct this variant with [`Extension::at_level`].
     Extension(Extension),
+}
+
+impl<M> Packet<M> {
+    /// Returns the message, if it is a released one.
+    pub fn released(&self) -> Option<&M> {
+        let Packet::Released(msg) = self else { return None };
+        Some(msg)
+    }
 }
 
 impl<M: Debug> Debug for Packet<M> {

@@ -68,6 +68,8 @@
 //! content before it, would guess. So the read *completes* the write first: it prepares, and has
 //! the content that it finds accepted, unchanged, by a quorum.
 //!
+//! The reads of different keys can share their messages: see `ring/group.rs`.
+//!
 //! # At most once
 //!
 //! An attempt that was refused may have taken effect all the same: one node accepted, and another
@@ -151,6 +153,8 @@ mod bounds;
 #[doc(hidden)]
 pub mod encoding;
 mod gateway;
+#[doc(hidden)]
+pub mod group;
 pub mod listing;
 mod machine;
 pub mod msg;

@@ -8,7 +8,7 @@ use chainring_model::store::Store;
 use std::ops::Bound;
 
 /// A number that `INFO` of a node has.
-fn info(cluster: &Cluster, node: usize, field: &str) -> u64 {
+pub(super) fn info(cluster: &Cluster, node: usize, field: &str) -> u64 {
     let info: String = answer(|| redis::cmd("INFO").query(&mut cluster.connect(node)));
     let value = info.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
     value.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no {field} in {info}"))

@@ -3,7 +3,10 @@
 use super::*;
 use crate::chain::audit::{self, Auditor, AuditorState, Finding};
 use crate::chain::{ChainActor, ChainState, Key, Msg, Replica, Row, Timeouts, View};
+use crate::kv::OpId;
 use crate::nested::lift;
+use crate::ring::group::{KeyVote, MAX_KEYS, MAX_VALUE_BYTES};
+use crate::ring::{self, Ballot};
 use crate::store::MapStore;
 use stateright::actor::{Actor, ActorModel, Id, Network, Out};
 use stateright::{Checker, Expectation, Model};
@@ -70,7 +73,11 @@ impl Actor for Member {
                 lift(nested, out, Packet::Released, identity, identity);
             }
             Packet::Extension(
-                Extension::Busy | Extension::Backlog | Extension::Executing { .. },
+                Extension::Busy
+                | Extension::Backlog
+                | Extension::Executing { .. }
+                | Extension::ReadKeys(_)
+                | Extension::Votes(_),
             ) => {}
             Packet::Extension(Extension::AuditQuestion { round, .. }) => {
                 let digests = vec![Some(self.digest)];
@@ -122,6 +129,10 @@ fn a_released_message_keeps_its_hash_and_its_printed_form() {
 #[test]
 fn the_list_has_the_number_and_the_size_of_each_message() {
     let (most, key) = (u64::MAX, || Some(crate::chain::Key::Data(vec![0; 511].into())));
+    let id = OpId { gateway: usize::MAX.into(), incarnation: u32::MAX, lane: u32::MAX, seq: most };
+    let accepted = Ballot { epoch: most, n: most, gateway: id.gateway, incarnation: u32::MAX };
+    let vote = KeyVote { accepted, voted: true, value: Some(vec![0; MAX_VALUE_BYTES].into()) };
+    let keys = vec![(vec![0; ring::MAX_KEY_BYTES].into(), true); MAX_KEYS];
     let largest: [_; LIST.len()] = [
         Extension::AuditQuestion {
             epoch: most,
@@ -134,6 +145,8 @@ fn the_list_has_the_number_and_the_size_of_each_message() {
         Extension::Busy,
         Extension::Backlog,
         Extension::Executing { command: Some(most) },
+        Extension::ReadKeys(ReadKeys { epoch: most, id, keys }),
+        Extension::Votes(Votes { id, votes: vec![Some(vote); MAX_KEYS] }),
     ];
     for (msg, listed) in largest.into_iter().zip(LIST) {
         assert_eq!(msg.listed(), listed);

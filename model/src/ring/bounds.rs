@@ -77,7 +77,7 @@ pub(super) fn is_believable(msg: &Msg) -> bool {
     }
 }
 
-fn fits(key: &kv::Key) -> bool {
+pub(super) fn fits(key: &kv::Key) -> bool {
     key.len() <= MAX_KEY_BYTES
 }
 

@@ -14,7 +14,8 @@ mod sweep;
 
 pub use fetch::SPANS;
 
-use super::bounds::is_believable;
+use super::bounds::{fits, is_believable};
+use super::group::{self, KeyVote, ReadKeys, Votes};
 use super::place::position;
 use super::{
     Ballot, Floors, Key, Msg, Register, Report, RingActor, RingState, Row, Timeouts, Timer,
@@ -285,14 +286,41 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         Read { epoch, id: op_id, key }: Read,
         out: &mut Out<RingActor<S, M>>,
     ) {
-        let at = position(&key);
-        if !self.serves(id, state, at) {
-            return;
+        if let Some(KeyVote { accepted, voted, value }) = self.vote(id, state, &key) {
+            out.send(src, Msg::Vote(Vote { epoch, id: op_id, accepted, voted, value }));
         }
-        let Register { accepted, voted, content, .. } = state.register(at, &key);
+    }
+
+    /// Answers the reads of a group. In another epoch it votes on no key, and the reads of single
+    /// keys then spread the newer view.
+    pub(super) fn on_read_keys(
+        &self,
+        id: Id,
+        state: &NodeState<S>,
+        ReadKeys { epoch, id: group, keys }: ReadKeys,
+    ) -> Option<Votes> {
+        if keys.len() > group::MAX_KEYS || !keys.iter().all(|(key, _)| fits(key)) {
+            return None;
+        }
+        let is_current = epoch == state.view.epoch || !self.keeps(Mechanism::RingEpochCheck);
+        let vote = |(key, wants_value): (kv::Key, bool)| {
+            let mut vote = self.vote(id, state, &key)?;
+            vote.value.take_if(|_| !wants_value);
+            Some(vote).filter(|it| it.value.iter().all(|it| it.weight() <= group::MAX_VALUE_BYTES))
+        };
+        let votes = if is_current { keys.into_iter().map(vote).collect() } else { Vec::new() };
+        Some(Votes { id: group, votes })
+    }
+
+    /// Returns what a read sees of a key, if this node serves it.
+    fn vote(&self, id: Id, state: &NodeState<S>, key: &kv::Key) -> Option<KeyVote> {
+        let at = position(key);
+        if !self.serves(id, state, at) {
+            return None;
+        }
+        let Register { accepted, voted, content, .. } = state.register(at, key);
         let voted = voted || !self.keeps(Mechanism::CopyIsNoVote);
-        let value = content.value;
-        out.send(src, Msg::Vote(Vote { epoch, id: op_id, accepted, voted, value }));
+        Some(KeyVote { accepted, voted, value: content.value })
     }
 
     /// Promises to accept no lower ballot, unless a higher one is promised already.

@@ -6,6 +6,7 @@ use super::pages::Pages;
 use super::turns::Turns;
 use super::{Incoming, Shaping};
 use crate::coordinator;
+use crate::extension::Packet;
 use crate::kv::Key;
 use crate::ring::msg::{Accept, Prepare};
 use crate::ring::place::position;
@@ -22,15 +23,17 @@ const MAX_WAIT: Duration = Duration::from_secs(1);
 /// The position after which a page starts.
 type Cursor = Option<(u64, Key)>;
 
+type Held = Incoming<Packet<Msg>>;
+
 /// The state of a ring's [`Shaping`].
 #[derive(Debug)]
 pub struct RingShaping {
     backoff: Backoff,
-    promises: Promises<Incoming<Msg>>,
+    promises: Promises<Held>,
     turns: Turns,
     /// The writes that wait for their turn, by the time of their next check and their request slot.
     /// Each has the time at which it arrived.
-    writes: BTreeMap<(Duration, u32), (Duration, Incoming<Msg>)>,
+    writes: BTreeMap<(Duration, u32), (Duration, Held)>,
     /// The pages on their way, by epoch, newcomer and token range.
     pages: BTreeMap<(u64, Id, u64), Pages<Cursor>>,
 }
@@ -46,11 +49,11 @@ impl RingShaping {
     /// Keeps a client's write until its turn, or returns it.
     fn await_turn(
         &mut self,
-        (arrived, sent): (Duration, Incoming<Msg>),
+        (arrived, sent): (Duration, Held),
         network: &impl Network,
         now: Duration,
-    ) -> Option<Incoming<Msg>> {
-        if let Msg::Invoke(invoke) = &*sent.msg
+    ) -> Option<Held> {
+        if let Some(Msg::Invoke(invoke)) = sent.msg.released()
             && let Some(turn) = self.turns.turn(&invoke.key, sent.dst, network, now)
             && turn.min(arrived + MAX_WAIT) > now
         {
@@ -61,20 +64,21 @@ impl RingShaping {
     }
 }
 
-impl<S> Shaping<RingState<S>, Msg, Timer> for RingShaping {
+impl<S> Shaping<RingState<S>, Packet<Msg>, Timer> for RingShaping {
     #[inline]
     fn hold(
         &mut self,
         state: &RingState<S>,
-        sent: Incoming<Msg>,
+        sent: Held,
         network: &impl Network,
         now: Duration,
-    ) -> Option<Box<Msg>> {
-        match &*sent.msg {
+    ) -> Option<Box<Packet<Msg>>> {
+        let Some(msg) = sent.msg.released() else { return Some(sent.msg) };
+        match msg {
             Msg::Prepare(Prepare { key, ballot, .. }) | Msg::Accept(Accept { key, ballot, .. })
                 if network.farthest() >= LONG =>
             {
-                self.turns.note(key, *ballot, matches!(*sent.msg, Msg::Accept(_)), now);
+                self.turns.note(key, *ballot, matches!(msg, Msg::Accept(_)), now);
                 Some(sent.msg)
             }
             Msg::Invoke(invoke) if !invoke.op.is_read() => {
@@ -94,8 +98,8 @@ impl<S> Shaping<RingState<S>, Msg, Timer> for RingShaping {
     }
 
     #[inline]
-    fn on_send(&mut self, sent: Envelope<&Msg>, now: Duration) {
-        let Msg::Rows(page) = sent.msg else { return };
+    fn on_send(&mut self, sent: Envelope<&Packet<Msg>>, now: Duration) {
+        let Some(Msg::Rows(page)) = sent.msg.released() else { return };
         self.pages.retain(|(epoch, ..), _| *epoch == page.epoch);
         let bytes: usize = page.rows.iter().map(|row| row.key.len() + row.content.bytes()).sum();
         let pages = self.pages.entry((page.epoch, sent.dst, page.span.upto)).or_default();
@@ -109,7 +113,7 @@ impl<S> Shaping<RingState<S>, Msg, Timer> for RingShaping {
         _: &dyn Fn(Id) -> Option<&'a RingState<S>>,
         network: &impl Network,
         now: Duration,
-    ) -> Option<Incoming<Msg>> {
+    ) -> Option<Held> {
         while let Some(first) = self.writes.first_entry().filter(|it| it.key().0 <= now) {
             let write = first.remove();
             if let Some(sent) = self.await_turn(write, network, now) {

@@ -79,6 +79,7 @@ fn extension_listener(activity: Arc<Activity>) -> (Listener, mpsc::Receiver<(Id,
             Extension::Busy | Extension::Backlog | Extension::Executing { .. } => {
                 activity.on_message(src, &msg);
             }
+            Extension::ReadKeys(_) | Extension::Votes(_) => {} // these have other addresses
         }
     };
     (Box::new(listener), heard)

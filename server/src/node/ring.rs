@@ -3,9 +3,11 @@
 mod machine;
 mod observe;
 mod operate;
+mod replay;
 mod traffic;
 
 pub(crate) use machine::named;
+pub(crate) use replay::ByKey;
 
 use crate::config::{Cluster, NodeConfig};
 use crate::node::protocol::followers;
@@ -15,8 +17,10 @@ use chainring_model::busy;
 use chainring_model::chain::Reads;
 use chainring_model::coordinator::{self, Coordinator};
 use chainring_model::encoding::{Route, print_decoded};
+use chainring_model::extension::{Extension, Packet};
 use chainring_model::kv::{self, Op, OpId};
 use chainring_model::membership::{self, Member};
+use chainring_model::ring::group::Grouping;
 use chainring_model::ring::listing::Page;
 use chainring_model::ring::msg::{Invoke, Opened, Return, Scanned};
 use chainring_model::ring::{
@@ -39,10 +43,10 @@ impl Protocol for RingProtocol {
 
     type Key = Key;
     type Row = Row;
-    type Msg = Msg;
+    type Msg = Packet<Msg>;
     type Timer = Timer;
     type State = RingState<StoreOf<Self>>;
-    type Actor = RingActor<StoreOf<Self>, Has>;
+    type Actor = Grouping<StoreOf<Self>, Has>;
     type View = View;
     type Page = Page;
 
@@ -50,7 +54,7 @@ impl Protocol for RingProtocol {
         let mut timeouts = cluster.timeouts.of_ring();
         timeouts.deadline = Some(of.deadline);
         let actors = RingActors::new(timeouts, cluster.ring.recent, has());
-        match of.role {
+        Grouping(match of.role {
             // The replica sends its requests to rewrite a key to the node's only gateway client.
             Role::Replica => RingActor::Node(actors.node(node.doors().last())),
             Role::Member => {
@@ -70,7 +74,7 @@ impl Protocol for RingProtocol {
                 let gateway = actors.gateway(of.client.into_iter().collect());
                 RingActor::Gateway(gateway.executing(&machine::Redis))
             }
-        }
+        })
     }
 
     fn stopped() -> Self::State {
@@ -154,34 +158,40 @@ impl Protocol for RingProtocol {
     }
 
     /// Ignores the client's read policy, because a ring always reads from a quorum.
-    fn invoke(id: OpId, key: kv::Key, op: Op, _: Reads) -> Msg {
-        Msg::Invoke(Invoke { id, key, op })
+    fn invoke(id: OpId, key: kv::Key, op: Op, _: Reads) -> Self::Msg {
+        Packet::Released(Msg::Invoke(Invoke { id, key, op }))
     }
 
-    fn invoked<'a>(state: &'a Self::State, msg: &Msg) -> Option<(&'a dyn Sessions, OpId)> {
+    fn invoked<'a>(state: &'a Self::State, msg: &Self::Msg) -> Option<(&'a dyn Sessions, OpId)> {
         let RingState::Gateway(gateway) = state else { return None };
-        let Msg::Invoke(Invoke { id, .. }) = msg else { return None };
+        let Msg::Invoke(Invoke { id, .. }) = msg.released()? else { return None };
         Some((gateway, *id))
     }
 
-    fn of_views(msg: coordinator::MsgOf<View>) -> Msg {
-        Msg::Views(msg)
+    fn of_views(msg: coordinator::MsgOf<View>) -> Self::Msg {
+        Packet::Released(Msg::Views(msg))
     }
 
-    fn print(sent: Envelope<&Msg>, is_to_client: bool, _: &Self::State) -> Option<String> {
+    fn print(sent: Envelope<&Self::Msg>, is_to_client: bool, _: &Self::State) -> Option<String> {
         let route = if is_to_client { Route::ToClient } else { Route::ToPeer };
-        ring::encoding::Message::decode(sent.msg, route).map(|decoded| print_decoded(&decoded))
+        ring::encoding::Message::decode(sent.msg.released()?, route)
+            .map(|decoded| print_decoded(&decoded))
     }
 
-    fn may_be_proxied(msg: &Msg) -> bool {
-        matches!(msg, Msg::Views(coordinator::Msg::Ask(_)))
+    fn may_be_proxied(msg: &Self::Msg) -> bool {
+        matches!(msg.released(), Some(Msg::Views(coordinator::Msg::Ask(_))))
     }
 
     fn may_be_postponed(timer: Timer) -> bool {
         busy::may_postpone_in_ring(timer)
     }
 
-    fn client_event(msg: Msg) -> Option<ClientEvent<Page>> {
+    fn client_event(msg: Self::Msg) -> Option<ClientEvent<Page>> {
+        let msg = match msg {
+            Packet::Released(msg) => msg,
+            Packet::Extension(Extension::Votes(votes)) => return Some(ClientEvent::Voted(votes)),
+            Packet::Extension(_) => return None,
+        };
         Some(match msg {
             Msg::Opened(Opened { incarnation }) => ClientEvent::Opened(incarnation),
             Msg::Return(Return { id, outcome }) => ClientEvent::Returned(id, outcome),

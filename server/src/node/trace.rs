@@ -9,7 +9,7 @@
 use crate::config::{self, Cluster};
 use crate::node::chain::ChainProtocol;
 use crate::node::protocol::{Has, Trace};
-use crate::node::ring::RingProtocol;
+use crate::node::ring::{ByKey, RingProtocol};
 use chainring_model::chain::{self, ChainActor};
 use chainring_model::ring::{self, RingActor};
 use chainring_runtime::store::LmdbStore;
@@ -70,7 +70,7 @@ fn watch_ring(
     paths: &[PathBuf],
     watcher: &mut dyn Watcher<RingNode>,
 ) -> Result<Replayed, ReplayError> {
-    trace::replay::<Trace<RingProtocol>>(paths, Some(watcher))
+    trace::replay::<Trace<RingProtocol>>(paths, Some(&mut ByKey(watcher)))
 }
 
 /// Returns the host's clock reading at the earliest step in these traces.
@@ -173,6 +173,7 @@ mod tests {
         let query = chain::encoding::Message::CommitQuery { epoch: 3 }.encode();
         assert_eq!(print::<ChainProtocol>(&query, false).unwrap(), "CommitQuery { epoch: 3 }");
         let rewrite = ring::encoding::Message::Rewrite { epoch: 3, key: "k".into() }.encode();
+        let rewrite = chainring_model::extension::Packet::Released(rewrite);
         assert!(print::<RingProtocol>(&rewrite, true).unwrap().starts_with("Rewrite {"));
         assert_eq!(print::<RingProtocol>(&rewrite, false), None);
     }

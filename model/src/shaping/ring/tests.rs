@@ -46,7 +46,8 @@ fn gateway() -> State {
 
 impl RingShaping {
     fn passes(&mut self, msg: Msg, round_trip: u64, now: u64) -> bool {
-        let sent = Envelope { src: 0.into(), dst: OWN.into(), msg: Box::new(msg) };
+        let sent =
+            Envelope { src: 0.into(), dst: OWN.into(), msg: Box::new(Packet::Released(msg)) };
         self.hold(&gateway(), sent, &[round_trip; 4], ms(now)).is_some()
     }
 
@@ -122,7 +123,8 @@ fn a_page_is_not_fetched_again_while_it_is_on_its_way() {
         let (accepted, voted, floors) = Default::default();
         let rows = vec![Copied { key: vec![0; 250].into(), accepted, voted, content }];
         let page = Rows { epoch, span: span(upto), after: None, rows, more: true, floors };
-        let sent = Envelope { src: OWN.into(), dst: 0.into(), msg: &Msg::Rows(page) };
+        let sent =
+            Envelope { src: OWN.into(), dst: 0.into(), msg: &Packet::Released(Msg::Rows(page)) };
         Shaping::<State, _, _>::on_send(&mut this, sent, ms(0));
     }
     let passed = [(1, 8, 0), (2, 7, 0), (2, 8, 139), (2, 8, 140)].map(|(epoch, upto, now)| {

@@ -8,6 +8,7 @@ mod rewrites;
 mod spans;
 mod tombstones;
 
+pub(super) use log::is_on as logs_operations;
 pub(crate) use repairs::Repairs;
 
 use crate::node::observe::suspicions::SuspicionLog;
@@ -16,6 +17,7 @@ use crate::node::protocol::Protocol;
 use crate::node::ring::RingProtocol;
 use chainring_model::coordinator;
 use chainring_model::encoding::Route;
+use chainring_model::extension::Packet::Released;
 use chainring_model::ring::encoding::Message;
 use chainring_model::ring::{Msg, Report, RingState, Timer, View};
 use chainring_runtime::driver::{Event, Step};
@@ -50,6 +52,8 @@ pub(crate) struct Status {
     pub leaving: BTreeSet<Id>,
     /// Whether the coordinator has proposed or accepted a view that is not yet decided.
     pub deciding: bool,
+    /// Number of keys that the gateway's client has read in groups.
+    pub keys_read_in_groups: u64,
 }
 
 /// The observer's private state between an actor's steps.
@@ -116,7 +120,7 @@ impl Observe for RingProtocol {
             RingState::Node(node) => {
                 let deadlines = notes.deadlines.get_or_insert_with(|| actor.status().deadlines);
                 let msg =
-                    if let Event::Deliver { msg, .. } = step.event { Some(msg) } else { None };
+                    if let Event::Deliver { msg, .. } = step.event { msg.released() } else { None };
                 deadlines.observe(step.id, &node.view, &node.store, msg);
                 // Count tombstones only on timer steps. In a ring with coordinators, a timer fires
                 // twice per second.
@@ -127,7 +131,7 @@ impl Observe for RingProtocol {
                     status.tombstones = tombstones.unwrap_or(status.tombstones);
                     notes.round.observe(step, node, &mut status.repairs);
                     for command in step.out {
-                        if let Command::Send(_, msg) = command
+                        if let Command::Send(_, Released(msg)) = command
                             && let Some(Message::Rewrite { key, .. }) =
                                 Message::decode(msg, Route::ToClient)
                         {
@@ -166,7 +170,8 @@ impl Observe for RingProtocol {
 
     /// Skips the messages of single operations, which change no status, unless they carry an expiry
     /// time or the operation log is on.
-    fn affects_status(msg: &Msg) -> bool {
+    fn affects_status(msg: &Self::Msg) -> bool {
+        let Some(msg) = msg.released() else { return false };
         match msg {
             Msg::Accept(_) if deadlines::brought(msg).next().is_some() => true,
             Msg::Read(_) | Msg::Prepare(_) | Msg::Accept(_) => log::is_on_for_nodes(),
@@ -177,7 +182,7 @@ impl Observe for RingProtocol {
 
     /// Returns true for writes while the replica has stale keys, since a write may bring such a key
     /// up to date.
-    fn awaits(notes: &ObserverState, msg: &Msg) -> bool {
-        matches!(msg, Msg::Accept(_)) && notes.round.misses_keys()
+    fn awaits(notes: &ObserverState, msg: &Self::Msg) -> bool {
+        matches!(msg, Released(Msg::Accept(_))) && notes.round.misses_keys()
     }
 }

@@ -2,6 +2,7 @@
 
 mod backend;
 mod batches;
+mod groups;
 mod keyless;
 mod lists;
 mod pace;
@@ -17,6 +18,7 @@ use crate::node::ring::RingProtocol;
 use crate::resp::{Executor, Lines, MembershipRequest};
 use crate::status::me;
 use chainring_model::coordinator;
+use chainring_model::extension::Packet::Released;
 use chainring_model::ring::msg::Belong;
 use chainring_model::ring::{Msg, Report, View};
 use stateright::actor::Id;
@@ -64,7 +66,7 @@ impl Operate for RingProtocol {
                 return Err(cannot_spare(&view));
             }
             MembershipRequest::Belong(wanted) => {
-                client.send(node.node.replica(), Msg::Belong(Belong { wanted }));
+                client.send(node.node.replica(), Released(Msg::Belong(Belong { wanted })));
                 return Ok(());
             }
             MembershipRequest::Reform(epoch, _) if epoch != view.epoch => {
@@ -86,7 +88,8 @@ impl Operate for RingProtocol {
             }
         };
         for coordinator in &view.coordinators {
-            client.send(*coordinator, Msg::Views(coordinator::Msg::Report(report.clone())));
+            client
+                .send(*coordinator, Released(Msg::Views(coordinator::Msg::Report(report.clone()))));
         }
         Ok(())
     }

@@ -5,6 +5,8 @@ use super::RingProtocol;
 use crate::config::NodeConfig;
 use crate::node::protocol::{Needs, StoreOf, Traffic, Write};
 use chainring_model::busy::{Heard, Policy};
+use chainring_model::extension::{Extension, Packet};
+use chainring_model::kv;
 use chainring_model::ring::encoding::Message;
 use chainring_model::ring::{self, RingState};
 use chainring_model::shaping::RingShaping;
@@ -22,7 +24,8 @@ impl Traffic for RingProtocol {
     const MOVES_OLD_VALUE: bool = true;
     const SERVES_BY_QUORUM: bool = true;
 
-    fn values(msg: &ring::Msg, mut each: impl FnMut(&[u8], usize)) {
+    fn values(msg: &Self::Msg, mut each: impl FnMut(&[u8], usize)) {
+        let Some(msg) = msg.released() else { return };
         let copies = match msg {
             ring::Msg::Accept(accept) => return each(&accept.key, length(&accept.content)),
             ring::Msg::Rows(fetched) => &fetched.rows,
@@ -34,7 +37,8 @@ impl Traffic for RingProtocol {
         }
     }
 
-    fn purpose(msg: &ring::Msg) -> Purpose {
+    fn purpose(msg: &Self::Msg) -> Purpose {
+        let Some(msg) = msg.released() else { return Purpose::Other };
         match msg {
             ring::Msg::Read(_) | ring::Msg::Prepare(_) => Purpose::Request,
             ring::Msg::Fetch(_) | ring::Msg::Want(_) => Purpose::PageRequest,
@@ -55,8 +59,8 @@ impl Traffic for RingProtocol {
         }
     }
 
-    fn write(_: Id, _: Id, msg: &ring::Msg) -> Option<Write> {
-        let bytes = match msg {
+    fn write(_: Id, _: Id, msg: &Self::Msg) -> Option<Write> {
+        let bytes = match msg.released()? {
             ring::Msg::Prepare(_) => 0,
             ring::Msg::Accept(accept) => length(&accept.content),
             _ => return None,
@@ -64,15 +68,20 @@ impl Traffic for RingProtocol {
         Some(Write { bytes, may_be_lost: bytes <= SHORT_BYTES })
     }
 
-    fn needs(msg: &ring::Msg) -> Option<Needs<Self>> {
-        let (key, bytes) = match msg {
+    fn needs(msg: &Self::Msg) -> Option<Needs<Self>> {
+        let row = |key: &kv::Key| ring::Key::Register(ring::place::position(key), key.clone());
+        if let Packet::Extension(Extension::ReadKeys(read)) = msg {
+            let keys = read.keys.iter().map(|(key, _)| key);
+            let bytes = keys.clone().map(|key| key.len()).sum();
+            return Some(Needs { keys: keys.map(row).collect(), trial: None, bytes });
+        }
+        let (key, bytes) = match msg.released()? {
             ring::Msg::Read(read) => (&read.key, 0),
             ring::Msg::Prepare(prepare) => (&prepare.key, 0),
             ring::Msg::Accept(accept) => (&accept.key, length(&accept.content)),
             _ => return None,
         };
-        let keys = vec![ring::Key::Register(ring::place::position(key), key.clone())];
-        Some(Needs { keys, trial: None, bytes: bytes + key.len() })
+        Some(Needs { keys: vec![row(key)], trial: None, bytes: bytes + key.len() })
     }
 
     fn value<'a>(key: &'a ring::Key, row: &ring::Row) -> Option<(&'a [u8], usize)> {
@@ -85,8 +94,8 @@ impl Traffic for RingProtocol {
     }
 
     /// Returns whether a message may give the gateway the value on which it executes commands.
-    fn may_take_long(state: &Self::State, msg: &ring::Msg) -> bool {
-        let RingState::Gateway(_) = state else { return false };
+    fn may_take_long(state: &Self::State, msg: &Self::Msg) -> bool {
+        let (RingState::Gateway(_), Some(msg)) = (state, msg.released()) else { return false };
         match msg {
             ring::Msg::Invoke(invoke) => !invoke.op.is_read(),
             msg => matches!(msg, ring::Msg::Vote(_) | ring::Msg::Promise(_)),
@@ -104,8 +113,8 @@ impl Traffic for RingProtocol {
     }
 
     /// Pings the replica instead of asking for its view, which may be large in a ring.
-    fn probe(node: &NodeConfig, epoch: u64) -> Option<(Id, ring::Msg)> {
-        Some((node.replica(), Message::Ping { epoch }.encode()))
+    fn probe(node: &NodeConfig, epoch: u64) -> Option<(Id, Self::Msg)> {
+        Some((node.replica(), Packet::Released(Message::Ping { epoch }.encode())))
     }
 }
 

@@ -17,6 +17,7 @@ use crate::node::protocol::{ClientEvent, Protocol, Traffic};
 use crate::resp::{LARGE, Share, Window};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Effects, Key, Op, OpId, Outcome, Refusal};
+use chainring_model::ring::group::Votes;
 use chainring_runtime::driver::Inbox;
 use futures_util::FutureExt;
 use stateright::actor::Id;
@@ -44,6 +45,9 @@ pub(crate) type MessageSender<Msg> = dyn Fn(Id, Id, Msg) + Send + Sync;
 
 /// A callback for the index and the effects of each batch that the node's replica commits.
 type Committed = dyn Fn(u64, &Effects) + Send + Sync;
+
+/// A callback for a replica's votes on a group of keys.
+type Voted = dyn Fn(Id, Votes) + Send + Sync;
 
 /// A request to list keys, which goes to one replica or to several.
 pub(crate) trait ListQuery<P: Protocol>: Send {
@@ -80,6 +84,7 @@ struct Inner<P: Protocol> {
     /// The length of the longest per-key queue of client commands.
     hottest: AtomicUsize,
     committed: OnceLock<Box<Committed>>,
+    voted: OnceLock<Box<Voted>>,
     /// The id of the next request to list keys.
     tickets: AtomicU64,
     state: Mutex<State<P::Page>>,
@@ -148,6 +153,7 @@ impl<P: Traffic> GatewayClient<P> {
             key_locks: KeyLocks::default(),
             hottest: AtomicUsize::new(0),
             committed: OnceLock::new(),
+            voted: OnceLock::new(),
             tickets: AtomicU64::new(0),
             state: Mutex::new(State {
                 pools: Default::default(),
@@ -174,6 +180,11 @@ impl<P: Traffic> GatewayClient<P> {
         self.0.committed.get_or_init(|| Box::new(notify));
     }
 
+    /// Sets the callback for replicas' votes on groups of keys. Only the first call counts.
+    pub fn on_votes(&self, notify: impl Fn(Id, Votes) + Send + Sync + 'static) {
+        self.0.voted.get_or_init(|| Box::new(notify));
+    }
+
     /// Handles a message from an actor.
     pub fn deliver(&self, src: Id, msg: P::Msg) {
         match P::client_event(msg) {
@@ -192,6 +203,11 @@ impl<P: Traffic> GatewayClient<P> {
                 if let Some(notify) = state.questions.get(&ticket) {
                     // Drop the page of keys if the query has finished or its buffer is full.
                     let _ = notify.try_send((src, page));
+                }
+            }
+            Some(ClientEvent::Voted(votes)) => {
+                if let Some(notify) = self.0.voted.get() {
+                    notify(src, votes);
                 }
             }
             None => drop(self.0.state().heard.insert(src)),
@@ -218,9 +234,14 @@ impl<P: Traffic> GatewayClient<P> {
         self.0.round_trip.store(round_trip.as_micros() as u64, Ordering::Relaxed);
     }
 
+    /// Returns the gateway's incarnation number, if it has started.
+    pub fn incarnation(&self) -> Option<u32> {
+        *self.0.incarnation.borrow()
+    }
+
     /// Waits until the gateway has started, and returns its incarnation number.
     pub async fn opened(&self) -> u32 {
-        if let Some(opened) = *self.0.incarnation.borrow() {
+        if let Some(opened) = self.incarnation() {
             return opened;
         }
         let mut incarnation = self.0.incarnation.subscribe();

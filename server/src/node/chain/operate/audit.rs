@@ -149,7 +149,9 @@ impl Audit<'_> {
             Extension::AuditAnswer { .. }
             | Extension::Busy
             | Extension::Backlog
-            | Extension::Executing { .. } => {}
+            | Extension::Executing { .. }
+            | Extension::ReadKeys(_)
+            | Extension::Votes(_) => {}
         }
     }
 

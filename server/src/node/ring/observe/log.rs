@@ -10,6 +10,7 @@
 
 use super::StepOf;
 use chainring_commands::{Answer, Answers, register};
+use chainring_model::extension::Packet::Released;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
 use chainring_model::ring::msg::{Accept, Invoke, Prepare, Promise, Read, Return, Vote};
 use chainring_model::ring::{Ballot, Content, Msg};
@@ -38,11 +39,15 @@ impl ObserverState {
         if !is_on() {
             return;
         }
-        if let Event::Deliver { msg: Msg::Invoke(Invoke { id, key, op }), .. } = step.event {
+        if let Event::Deliver { msg: Released(Msg::Invoke(Invoke { id, key, op })), .. } =
+            step.event
+        {
             self.invoked.insert(id.lane, (id.seq, key.clone(), op.clone()));
         }
         for command in step.out {
-            let Command::Send(_, Msg::Return(Return { id, outcome })) = command else { continue };
+            let Command::Send(_, Released(Msg::Return(Return { id, outcome }))) = command else {
+                continue;
+            };
             let Some((seq, key, op)) = self.invoked.remove(&id.lane) else { continue };
             if seq != id.seq {
                 continue;
@@ -61,7 +66,7 @@ impl ObserverState {
         if !is_on_for_nodes() {
             return;
         }
-        let Event::Deliver { msg, .. } = step.event else { return };
+        let Event::Deliver { msg: Released(msg), .. } = step.event else { return };
         let (Msg::Read(Read { id, key, .. })
         | Msg::Prepare(Prepare { id, key, .. })
         | Msg::Accept(Accept { id, key, .. })) = msg
@@ -70,7 +75,7 @@ impl ObserverState {
         };
         let replica = usize::from(step.id);
         let answer = step.out.iter().find_map(|command| match command {
-            Command::Send(_, answer) => Some(answer),
+            Command::Send(_, answer) => answer.released(),
             _ => None,
         });
         let fail = |what: &str, why: &str| {
@@ -116,7 +121,7 @@ impl ObserverState {
 }
 
 /// Returns whether gateways log the outcomes of operations.
-pub(super) fn is_on() -> bool {
+pub(in crate::node::ring) fn is_on() -> bool {
     tracing::enabled!(target: TARGET, Level::INFO)
 }
 

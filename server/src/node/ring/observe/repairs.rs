@@ -6,10 +6,11 @@
 use super::StepOf;
 use crate::node::protocol::StoreOf;
 use crate::node::ring::RingProtocol;
+use chainring_model::extension::Packet::Released;
 use chainring_model::kv::Key;
 use chainring_model::ring::msg::{Accept, Compared, Copies, Want};
 use chainring_model::ring::place::position;
-use chainring_model::ring::{Ballot, Msg, NodeState, Timer};
+use chainring_model::ring::{Ballot, Content, Msg, NodeState, Timer};
 use chainring_runtime::driver::Event;
 use stateright::actor::{Command, Id};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -41,6 +42,8 @@ pub(super) struct Round {
     asked: BTreeMap<Id, i64>,
     /// Keys of which another replica has a newer version that has not arrived yet.
     missing: HashSet<Key>,
+    /// The keys that the last round left missing, and that this one has not come across yet.
+    earlier: HashSet<Key>,
     is_published: bool,
 }
 
@@ -57,10 +60,11 @@ impl Round {
                 if node.walk.begins_round() {
                     self.publish(results);
                     let began = node.view.is_stable().then(Instant::now);
-                    *self = Round { began, ..Round::default() };
+                    let earlier = std::mem::take(&mut self.missing);
+                    *self = Round { began, earlier, ..Round::default() };
                 }
             }
-            Event::Deliver { src, msg: Msg::Compared(Compared { rows, .. }) } => {
+            Event::Deliver { src, msg: Released(Msg::Compared(Compared { rows, .. })) } => {
                 *self.asked.entry(*src).or_default() -= 1;
                 // The replica does not fetch an absent key whose ballot is at or below the ballot
                 // up to which it has purged tombstones. Count such a key as missing anyway.
@@ -69,47 +73,71 @@ impl Round {
                         let held = node.register(position(&row.key), &row.key);
                         held.accepted == Ballot::default()
                     };
-                    if is_kept_out && self.missing.len() < MAX_MISSING {
-                        self.missing.insert(row.key.clone());
+                    if is_kept_out {
+                        self.add(&row.key);
                     }
                 }
             }
-            Event::Deliver { msg: Msg::Copies(Copies { rows, .. }), .. } => {
+            Event::Deliver { msg: Released(Msg::Copies(Copies { rows, .. })), .. } => {
                 results.copied += rows.len() as u64;
                 for row in rows {
-                    self.missing.remove(&row.key);
+                    self.remove_if_stored(node, &row.key, row.accepted, &row.content);
                 }
             }
-            Event::Deliver { msg: Msg::Accept(Accept { key, .. }), .. }
-                if !self.missing.is_empty() =>
-            {
-                self.missing.remove(key);
+            Event::Deliver {
+                msg: Released(Msg::Accept(Accept { key, ballot, content, .. })),
+                ..
+            } if self.misses_keys() => {
+                self.remove_if_stored(node, key, *ballot, content);
             }
             _ => return,
         }
         for command in step.out {
             match command {
-                Command::Send(dst, Msg::Compare(_)) => {
+                Command::Send(dst, Released(Msg::Compare(_))) => {
                     *self.asked.entry(*dst).or_default() += 1;
                 }
-                Command::Send(_, Msg::Want(Want { keys, .. }))
-                    if self.missing.len() < MAX_MISSING =>
-                {
-                    self.missing.extend(keys.iter().cloned());
+                Command::Send(_, Released(Msg::Want(Want { keys, .. }))) => {
+                    keys.iter().for_each(|key| self.add(key));
                 }
                 _ => {}
             }
         }
-        results.behind = self.missing.len();
         let is_answered = self.asked.values().all(|left| *left <= 0);
         if node.walk.upto.is_none() && !node.walk.copied && is_answered && self.missing.is_empty() {
+            self.earlier.clear();
             self.publish(results);
+        }
+        results.behind = self.missing.len() + self.earlier.len();
+    }
+
+    fn add(&mut self, key: &Key) {
+        if self.missing.len() < MAX_MISSING {
+            self.earlier.remove(key);
+            self.missing.insert(key.clone());
+        }
+    }
+
+    /// Stops counting a key whose content has arrived, unless the replica has refused a live one.
+    /// A purge between a `Want` and its answer can raise the floor above it.
+    fn remove_if_stored(
+        &mut self,
+        node: &NodeState<StoreOf<RingProtocol>>,
+        key: &Key,
+        ballot: Ballot,
+        content: &Content,
+    ) {
+        if (self.missing.contains(key) || self.earlier.contains(key))
+            && (content.value.is_none() || node.register(position(key), key).accepted >= ballot)
+        {
+            self.missing.remove(key);
+            self.earlier.remove(key);
         }
     }
 
     /// Returns whether the replica is known to be out of date for any key.
     pub(super) fn misses_keys(&self) -> bool {
-        !self.missing.is_empty()
+        !self.missing.is_empty() || !self.earlier.is_empty()
     }
 
     /// Publishes the anti-entropy round's results once, when the round ends or the next round
@@ -120,5 +148,49 @@ impl Round {
         let left = self.asked.iter().filter(|(_, left)| **left > 0);
         results.unheard = left.map(|(id, _)| *id).collect();
         (results.ended, results.took) = (Some(Instant::now()), began.elapsed());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use chainring_model::ring::{Copied, Floors, Listed, Node, Register, Ring, Slice, View};
+
+    /// A replica whose purges have raised its floor above the ballot of a live key that it lacks.
+    #[test]
+    fn a_key_counts_as_missing_until_it_is_stored() {
+        let (id, src, key) = (Id::from(0), Id::from(1), Key::from("k"));
+        let mut store = StoreOf::<RingProtocol>::in_memory();
+        Node::init(&mut store, View::stable(1, Ring::of([id, src])));
+        let mut node = Node::new(16, Default::default()).rescue(id, store).unwrap();
+        let accepted = Ballot { epoch: 1, n: 1, ..Ballot::default() };
+        node.floors = Floors { ballot: accepted, version: 0 };
+        node.walk.upto = Some((1, key.clone()));
+        let (mut round, mut results) = (Round::default(), Repairs::default());
+        let mut behind = |node: &NodeState<_>, event: Event<_>| {
+            let state = chainring_model::ring::RingState::Stopped;
+            let step = StepOf { id, now: Duration::ZERO, event: &event, state: &state, out: &[] };
+            round.observe(&step, node, &mut results);
+            results.behind
+        };
+        let rows = Some(vec![Listed { key: key.clone(), accepted, is_live: true }]);
+        let msg = Released(Msg::Compared(Compared {
+            epoch: 1,
+            slice: Slice::default(),
+            rows,
+            looked: None,
+        }));
+        assert_eq!(behind(&node, Event::Deliver { src, msg }), 1);
+
+        let content = Content { value: Some("v".into()), ..Content::default() };
+        let rows =
+            vec![Copied { key: key.clone(), accepted, voted: true, content: content.clone() }];
+        let msg = Released(Msg::Copies(Copies { epoch: 1, rows, rest: Vec::new(), then: None }));
+        assert_eq!(behind(&node, Event::Deliver { src, msg: msg.clone() }), 1, "it was refused");
+        assert_eq!(behind(&node, Event::Timeout { timer: Timer::Repair }), 1, "a new round");
+
+        let copy = Register { promised: accepted, accepted, voted: false, content };
+        Node::plant(&mut node.store, &key, copy);
+        assert_eq!(behind(&node, Event::Deliver { src, msg }), 0);
     }
 }

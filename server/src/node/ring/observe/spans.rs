@@ -5,6 +5,7 @@ use super::StepOf;
 use super::log::word;
 use crate::node::observe::spans::{Rules, Spans};
 use crate::node::ring::RingProtocol;
+use chainring_model::extension::Packet::{self, Released};
 use chainring_model::kv::OpId;
 use chainring_model::ring::Msg;
 use chainring_runtime::driver::Event;
@@ -12,8 +13,8 @@ use stateright::actor::Command;
 
 pub(super) const RULES: Rules<RingProtocol> = Rules { operation, observe };
 
-fn operation(msg: &Msg) -> Option<OpId> {
-    match msg {
+fn operation(msg: &Packet<Msg>) -> Option<OpId> {
+    match msg.released()? {
         Msg::Invoke(invoke) => Some(invoke.id),
         Msg::Read(read) => Some(read.id),
         Msg::Vote(vote) => Some(vote.id),
@@ -26,8 +27,8 @@ fn operation(msg: &Msg) -> Option<OpId> {
 }
 
 fn observe(spans: &mut Spans, step: &StepOf<'_>) {
-    if let Event::Deliver { msg, .. } = step.event
-        && let Some(id) = operation(msg).filter(|id| spans.samples(*id))
+    if let Event::Deliver { msg: packet @ Released(msg), .. } = step.event
+        && let Some(id) = operation(packet).filter(|id| spans.samples(*id))
     {
         match msg {
             Msg::Invoke(invoke) => spans.invoke(id, word(&invoke.op)),
@@ -38,7 +39,7 @@ fn observe(spans: &mut Spans, step: &StepOf<'_>) {
         }
     }
     for command in step.out {
-        if let Command::Send(_, Msg::Return(returned)) = command {
+        if let Command::Send(_, Released(Msg::Return(returned))) = command {
             spans.end_root(returned.id, &returned.outcome);
         }
     }

@@ -1,6 +1,7 @@
 //! Connects clients to the ring, and runs the tasks that form batches and delete expired keys.
 
 use super::batches::gather;
+use super::groups::Groups;
 use super::lists;
 use super::unknown_sizes::UnknownSizes;
 use crate::node::operate::Context;
@@ -9,6 +10,7 @@ use crate::node::ring::RingProtocol;
 use crate::resp::{Backend, Executor, Position, Registers, Stored};
 use chainring_commands::limits::Limits;
 use chainring_commands::{Level, Placement};
+use chainring_model::extension::Packet::Released;
 use chainring_model::kv::Key;
 use chainring_model::ring::encoding::Message;
 use futures_util::future::BoxFuture;
@@ -36,7 +38,8 @@ pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()
     tasks.spawn(super::keyless::execute_all(Arc::clone(&context.inputs), of_keyless));
     context.inputs.sizes.get_or_init(|| Arc::clone(context.registry.sizes()));
     let unknown = UnknownSizes::new(Arc::clone(context));
-    tasks.spawn(gather(context.clients[0].clone(), gathered, keyless, unknown));
+    let groups = Groups::new(Arc::clone(context));
+    tasks.spawn(gather(context.clients[0].clone(), gathered, keyless, unknown, groups));
     let ring = Executor::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
     tasks.spawn(delete_due_keys(Arc::clone(context), ring.clone()));
     ring
@@ -54,7 +57,7 @@ async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Executor) {
         while let Some(found) = node.now().and_then(|now| deadlines.ask(now)) {
             // Wake the replica, because the search for expired keys runs only after one of its
             // steps.
-            node.clients[0].send(node.node.replica(), Message::Wake.encode());
+            node.clients[0].send(node.node.replica(), Released(Message::Wake.encode()));
             let Ok(Ok((keys, has_more))) = timeout(POLL_INTERVAL, found).await else { break };
             let delete = async |(db, name): (u8, Key)| _ = ring.expire(db, &name).await;
             stream::iter(keys).for_each_concurrent(CONCURRENCY, delete).await;

@@ -4,8 +4,9 @@
 //! Each key has at most one batch in flight, so the node's clients never preempt each other's
 //! ballots. A run for an idle key is sent immediately, and runs that arrive meanwhile form the next
 //! batch. A batch is read-only if all of its runs are. Batches for different keys are sent in
-//! groups: see [`pace`](super::pace).
+//! groups: see [`pace`](super::pace), and for reads [`groups`](super::groups).
 
+use super::groups::{Groups, KeyBatch};
 use super::pace::Pace;
 use super::unknown_sizes::UnknownSizes;
 use crate::node::ring::RingProtocol;
@@ -40,40 +41,40 @@ struct Queues<'a> {
     hottest: Option<(Key, usize)>,
 }
 
-/// A completed batch of commands, with its outcome.
-struct Ended {
-    key: Key,
-    batch: Runs,
-    outcome: Outcome,
-    pace: usize,
-    group: Instant,
-    may_rest: bool,
-}
-
-/// Combines the client commands from `runs` into per-key batches and sends them to the gateway,
-/// until the channel closes. Passes commands without a key on to `keyless`.
+/// Combines the client commands from `runs` into per-key batches and sends them to the gateway, or
+/// to the replicas in `groups`, until the channel closes. Passes commands without a key on to
+/// `keyless`.
 pub(super) async fn gather(
     client: GatewayClient<RingProtocol>,
     mut runs: mpsc::UnboundedReceiver<Run>,
     keyless: mpsc::UnboundedSender<Run>,
     unknown: UnknownSizes,
+    mut groups: Groups,
 ) {
-    let (client, unknown) = (&client, &unknown);
     let (waiting, paces) = Default::default();
-    let mut queues = Queues { client, waiting, paces, hottest: None };
+    let mut queues = Queues { client: &client, waiting, paces, hottest: None };
     let (mut in_flight, mut resting) = (FuturesUnordered::new(), FuturesUnordered::new());
-    let mut arrived = Vec::new();
+    let (mut arrived, mut ready, mut alone) = (Vec::new(), Vec::new(), Vec::new());
     loop {
-        let due = queues.paces.iter().filter_map(Pace::due).min();
+        let due = queues.paces.iter().filter_map(Pace::due).chain(groups.due()).min();
         tokio::select! {
             biased;
+            Some(answer) = groups.next_answer() => {
+                groups.on_votes(answer, |batch, outcome| match outcome {
+                    Some(outcome) => {
+                        let key = queues.settle(batch, &outcome);
+                        queues.go_on(key);
+                    }
+                    None => alone.push(batch),
+                });
+            }
             Some(first) = in_flight.next() => {
                 let others = std::iter::from_fn(|| in_flight.next().now_or_never()?);
-                for ended in [first].into_iter().chain(others) {
-                    let Ended { key, batch, outcome, pace, group, may_rest } = ended;
-                    queues.paces[pace].end(group);
-                    queues.settle(&key, batch, &outcome);
-                    if may_rest && group.elapsed() > SLOW {
+                for (batch, outcome) in [first].into_iter().chain(others) {
+                    let KeyBatch { op, runs, sent, .. } = &batch;
+                    let rests = runs.len() > 1 && !op.is_read() && sent.elapsed() > SLOW;
+                    let key = queues.settle(batch, &outcome);
+                    if rests {
                         resting.push(sleep(REST).map(|()| key));
                     } else {
                         queues.go_on(key);
@@ -91,27 +92,31 @@ pub(super) async fn gather(
                 None => _ = keyless.send(run),
             }
         }
-        for pace in 0..queues.paces.len() {
-            for key in queues.paces[pace].next_group(now) {
-                let Some((op, batch)) = queues.waiting.get_mut(&key).map(take_batch) else {
-                    continue;
-                };
-                in_flight.push(async move {
-                    let may_rest = batch.len() > 1 && !op.is_read();
-                    let is_unknown = unknown.includes(&key);
-                    let room = is_unknown.then(|| Box::pin(unknown.reserve()));
-                    let outcome = match OptionFuture::from(room).await {
-                        Some(None) => Outcome::Refused(Refusal::Unavailable),
-                        _room => client.call(key.clone(), op, Reads::Any).await,
-                    };
-                    if is_unknown && outcome.replies().is_some() {
-                        unknown.learn();
-                    }
-                    Ended { key, batch, outcome, pace, group: now, may_rest }
-                });
-            }
+        queues.take_ready(now, &mut ready);
+        groups.send(&mut ready);
+        groups.expire(now, &mut alone);
+        for batch in alone.drain(..).chain(ready.drain(..)) {
+            in_flight.push(call(&client, &unknown, batch));
         }
     }
+}
+
+/// Carries a batch out as an operation of the gateway.
+async fn call(
+    client: &GatewayClient<RingProtocol>,
+    unknown: &UnknownSizes,
+    batch: KeyBatch,
+) -> (KeyBatch, Outcome) {
+    let is_unknown = unknown.includes(&batch.key);
+    let room = is_unknown.then(|| Box::pin(unknown.reserve()));
+    let outcome = match OptionFuture::from(room).await {
+        Some(None) => Outcome::Refused(Refusal::Unavailable),
+        _room => client.call(batch.key.clone(), batch.op.clone(), Reads::Any).await,
+    };
+    if is_unknown && outcome.replies().is_some() {
+        unknown.learn();
+    }
+    (batch, outcome)
 }
 
 impl Queues<'_> {
@@ -148,11 +153,26 @@ impl Queues<'_> {
         }
     }
 
+    /// Forms the batches of the keys whose turn has come.
+    fn take_ready(&mut self, sent: Instant, ready: &mut Vec<KeyBatch>) {
+        for (pace, keys) in self.paces.iter_mut().enumerate() {
+            for key in keys.next_group(sent) {
+                if let Some((op, runs)) = self.waiting.get_mut(&key).map(take_batch) {
+                    ready.push(KeyBatch { key, op, runs, pace, sent });
+                }
+            }
+        }
+    }
+
     /// Delivers a batch's replies to the waiting clients, and requeues the commands that must be
-    /// resent.
-    fn settle(&mut self, key: &Key, batch: Runs, outcome: &Outcome) {
-        let Some(waiting) = self.waiting.get_mut(key) else { return };
-        let again = settle(batch, outcome, waiting, self.client.deadline());
-        again.into_iter().rev().for_each(|run| waiting.push_front(run));
+    /// resent. Returns its key.
+    fn settle(&mut self, batch: KeyBatch, outcome: &Outcome) -> Key {
+        let KeyBatch { key, runs, pace, sent, .. } = batch;
+        self.paces[pace].end(sent);
+        if let Some(waiting) = self.waiting.get_mut(&key) {
+            let again = settle(runs, outcome, waiting, self.client.deadline());
+            again.into_iter().rev().for_each(|run| waiting.push_front(run));
+        }
+        key
     }
 }

@@ -48,6 +48,9 @@ pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
             line("tombstones", status.tombstones.to_string()),
         ]);
     }
+    if let Some(actor) = node.gateway(0) {
+        lines.push(line("keys_read_in_groups", actor.status().keys_read_in_groups.to_string()));
+    }
     if let Some(actor) = node.coordinator() {
         let status = actor.status();
         lines.extend([

@@ -1,0 +1,286 @@
+//! Reads of many keys in one exchange with each replica.
+//!
+//! Each key of a *group* is read by the rule of a [single read](super#one-read): its value is
+//! chosen and current if a majority of its replicas votes for one ballot. The keys only share their
+//! messages, so a group is no snapshot.
+//!
+//! | message | from → to | purpose |
+//! |---|---|---|
+//! | [`ReadKeys`] / [`Votes`] | client ↔ node | a `Read` and its `Vote`, for each key |
+//!
+//! Equal ballots have equal values, so a node that is a replica of a key takes the value from its
+//! own replica, and asks the others only for their ballots.
+//!
+//! A read changes nothing, and may be repeated. So a group has no retries, and completes no write.
+//! A key that it cannot decide *goes on alone*, as an operation of the gateway. That happens if the
+//! ballots differ, if the value is large, if the epoch is over, or if the answers are late.
+//! In a joint view all keys do.
+
+use super::place::position;
+use super::{Ballot, Key, Msg, RingActor, RingState, Row, Timer, View};
+use crate::extension::{Extension, Packet};
+use crate::kv::{self, OpId, Value};
+use crate::mechanism::{Intact, Mechanisms};
+use crate::release::Release;
+use crate::store::Store;
+use serde::{Deserialize, Serialize};
+use stateright::actor::{Actor, Command, Id, Out};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+/// Maximum number of keys in a group.
+pub const MAX_KEYS: usize = 256;
+
+/// Maximum size of a value in an answer.
+pub const MAX_VALUE_BYTES: usize = 4 << 10;
+
+/// A client's request to a replica for its votes on several keys.
+#[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
+pub struct ReadKeys {
+    /// The epoch of the client's view.
+    pub epoch: u64,
+    /// The group's id, which no other group has, even after a restart.
+    pub id: OpId,
+    /// Each key, and whether its value is wanted.
+    pub keys: Vec<(kv::Key, bool)>,
+}
+
+/// A replica's answer to a [`ReadKeys`].
+#[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
+pub struct Votes {
+    /// The group's id.
+    pub id: OpId,
+    /// The vote on each key, in the request's order. It is `None` for a key that has to be read
+    /// alone.
+    pub votes: Vec<Option<KeyVote>>,
+}
+
+/// The fields of a [`Vote`](super::msg::Vote) that differ between the keys of a group.
+#[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
+pub struct KeyVote {
+    pub accepted: Ballot,
+    pub voted: bool,
+    /// `None` if the key is absent, or its value was not wanted.
+    #[serde(with = "kv::held")]
+    pub value: Option<Value>,
+}
+
+/// The end of a key's part in a group.
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+pub enum Verdict {
+    /// A majority has voted for this value, or for the key's absence.
+    Chosen(Option<Value>),
+    /// The key has to be read alone.
+    Alone,
+}
+
+/// A rule that a mutant can disable.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub enum Rule {
+    /// Only answers to this group's requests count.
+    OwnAnswers,
+    /// Votes count only if they are for one ballot.
+    OneBallot,
+    /// A value needs the votes of a majority.
+    Majority,
+    /// A key is decided only when a replica has sent its value.
+    ValueAwaited,
+}
+
+/// A client's state while it reads a group of keys.
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+pub struct GroupRead {
+    id: OpId,
+    /// The count of each key, or `None` once it has its verdict.
+    tallies: Vec<Option<Tally>>,
+    /// The replicas that have not answered. Each has the indexes of the keys in its request, and
+    /// whether their values were wanted.
+    asked: BTreeMap<Id, Vec<(usize, bool)>>,
+    without: Option<Rule>,
+}
+
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
+struct Tally {
+    replicas: usize,
+    answers: usize,
+    votes: usize,
+    /// The ballot of all answers so far.
+    ballot: Ballot,
+    /// The value of that ballot, once a replica has sent it.
+    value: Option<Option<Value>>,
+}
+
+impl GroupRead {
+    /// Starts to read at most [`MAX_KEYS`] keys, and returns the request for each replica. `own` is
+    /// the replica on the client's node. Returns `None` in a joint view.
+    pub fn start<'a>(
+        id: OpId,
+        (view, own): (&View, Id),
+        keys: impl ExactSizeIterator<Item = &'a kv::Key>,
+        without: Option<Rule>,
+    ) -> Option<(Self, Vec<(Id, ReadKeys)>)> {
+        if !view.is_stable() {
+            return None;
+        }
+        let (count, mut requests) = (keys.len(), BTreeMap::new());
+        let mut tallies = Vec::with_capacity(count);
+        for (index, key) in keys.enumerate() {
+            let replicas = view.old.replicas(position(key));
+            let is_local = replicas.contains(&own);
+            tallies.push(Some(Tally { replicas: replicas.len(), ..Tally::default() }));
+            for replica in replicas {
+                let wants_value = replica == own || !is_local;
+                let empty = || (Vec::with_capacity(count), Vec::with_capacity(count));
+                let (keys, indexes) = requests.entry(replica).or_insert_with(empty);
+                keys.push((key.clone(), wants_value));
+                indexes.push((index, wants_value));
+            }
+        }
+        let epoch = view.epoch;
+        let split = |(replica, (keys, indexes))| {
+            ((replica, indexes), (replica, ReadKeys { epoch, id, keys }))
+        };
+        let (asked, requests) = requests.into_iter().map(split).unzip();
+        Some((GroupRead { id, tallies, asked, without }, requests))
+    }
+
+    /// Counts a replica's first answer. Calls `end` with the index of each key that this decides.
+    pub fn on_votes(&mut self, src: Id, answer: Votes, mut end: impl FnMut(usize, Verdict)) {
+        if answer.id != self.id && self.without != Some(Rule::OwnAnswers) {
+            return;
+        }
+        let mut votes = answer.votes.into_iter();
+        for (index, has_value) in self.asked.remove(&src).unwrap_or_default() {
+            let (vote, tally) = (votes.next().flatten(), &mut self.tallies[index]);
+            if let Some(verdict) =
+                tally.as_mut().and_then(|it| it.count(vote, has_value, self.without))
+            {
+                *tally = None;
+                end(index, verdict);
+            }
+        }
+    }
+
+    /// Returns whether every key has its verdict.
+    pub fn is_over(&self) -> bool {
+        self.tallies.iter().all(Option::is_none)
+    }
+}
+
+impl Tally {
+    fn count(
+        &mut self,
+        vote: Option<KeyVote>,
+        has_value: bool,
+        without: Option<Rule>,
+    ) -> Option<Verdict> {
+        let keeps = |rule| without != Some(rule);
+        let Some(KeyVote { accepted, voted, value }) = vote else { return Some(Verdict::Alone) };
+        if self.answers > 0 && accepted != self.ballot && keeps(Rule::OneBallot) {
+            return Some(Verdict::Alone);
+        }
+        self.ballot = accepted;
+        self.answers += 1;
+        self.votes += usize::from(voted);
+        if has_value || !keeps(Rule::ValueAwaited) {
+            self.value.get_or_insert(value);
+        }
+        let is_chosen = self.votes * 2 > self.replicas || !keeps(Rule::Majority);
+        match self.value.take_if(|_| is_chosen) {
+            Some(value) => Some(Verdict::Chosen(value)),
+            None => (self.answers == self.replicas).then_some(Verdict::Alone),
+        }
+    }
+}
+
+/// An actor of a ring, whose replicas also answer [`ReadKeys`]. That changes no state, and the
+/// answer waits for the disk like any other.
+#[derive(Clone, Debug)]
+pub struct Grouping<S, M = Intact>(pub RingActor<S, M>);
+
+impl<S: Store<Key, Row>, M: Mechanisms> Release for Grouping<S, M> {
+    fn waits_for_company(&self, timer: &Timer) -> bool {
+        self.0.waits_for_company(timer)
+    }
+}
+
+impl<S: Store<Key, Row>, M: Mechanisms> Actor for Grouping<S, M> {
+    type Msg = Packet<Msg>;
+    type Timer = Timer;
+    type State = RingState<S>;
+    type Storage = S;
+    type Random = ();
+
+    fn on_start(&self, id: Id, storage: &Option<S>, out: &mut Out<Self>) -> RingState<S> {
+        lifted(out, |out| self.0.on_start(id, storage, out))
+    }
+
+    fn on_msg(
+        &self,
+        id: Id,
+        state: &mut Cow<'_, RingState<S>>,
+        src: Id,
+        msg: Packet<Msg>,
+        out: &mut Out<Self>,
+    ) {
+        match msg {
+            Packet::Released(msg) => lifted(out, |out| self.0.on_msg(id, state, src, msg, out)),
+            Packet::Extension(Extension::ReadKeys(read)) => {
+                if let (RingActor::Node(node), RingState::Node(state)) = (&self.0, &**state)
+                    && let Some(votes) = node.on_read_keys(id, state, read)
+                {
+                    out.send(src, Packet::Extension(Extension::Votes(votes)));
+                }
+            }
+            // These are meant for clients, and for the other tasks of a node.
+            Packet::Extension(
+                Extension::Votes(_)
+                | Extension::AuditQuestion { .. }
+                | Extension::AuditAnswer { .. }
+                | Extension::Busy
+                | Extension::Backlog
+                | Extension::Executing { .. },
+            ) => {}
+        }
+    }
+
+    fn on_timeout(
+        &self,
+        id: Id,
+        state: &mut Cow<'_, RingState<S>>,
+        timer: &Timer,
+        out: &mut Out<Self>,
+    ) {
+        lifted(out, |out| self.0.on_timeout(id, state, timer, out));
+    }
+
+    fn name(&self) -> String {
+        self.0.name()
+    }
+}
+
+/// Runs a handler of the wrapped actor, and passes its commands on.
+fn lifted<S: Store<Key, Row>, M: Mechanisms, T>(
+    out: &mut Out<Grouping<S, M>>,
+    handle: impl FnOnce(&mut Out<RingActor<S, M>>) -> T,
+) -> T {
+    let mut nested = Out::new();
+    let result = handle(&mut nested);
+    // This reuses the list's allocation.
+    let mut commands = Out::from_iter(nested.into_iter().map(|command| match command {
+        Command::Send(dst, msg) => Command::Send(dst, Packet::Released(msg)),
+        Command::SetTimer(timer, delay) => Command::SetTimer(timer, delay),
+        Command::CancelTimer(timer) => Command::CancelTimer(timer),
+        Command::Save(store) => Command::Save(store),
+        Command::ChooseRandom(key, choices) => Command::ChooseRandom(key, choices),
+    }));
+    if out.is_empty() {
+        *out = commands;
+    } else {
+        out.append(&mut commands);
+    }
+    result
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,256 @@
+//! A model of a ring's reads of several keys: real nodes answer, and [`GroupRead`] counts votes.
+//!
+//! All nodes have voted for the first value of `x`, and for the only value of `y`. A second value
+//! of `x` reaches any nodes as a proposal, and node 1 also as a copy. The ring may move on without
+//! node 0 and the client, and choose a third value at other nodes.
+
+use super::{System, steps};
+use chainring_model::extension::{Extension, Packet};
+use chainring_model::kv::{Key, OpId, Value};
+use chainring_model::ring::group::{GroupRead, Grouping, ReadKeys, Rule, Verdict, Votes};
+use chainring_model::ring::msg::{Accept, Copies};
+use chainring_model::ring::{self, Ballot, Content, Copied, Msg, Node, RECENT, Register, Ring};
+use chainring_model::ring::{RingActor, RingState, Timeouts, View};
+use chainring_model::shipped::RingActors;
+use chainring_model::store::MapStore;
+use chainring_model::{Mechanism, Without, coordinator};
+use stateright::actor::Id;
+use stateright::{Model, Property};
+use std::collections::{BTreeMap, BTreeSet};
+
+const NODES: usize = 3;
+const CLIENT: usize = 9;
+const GROUPS: u64 = 2;
+
+const CHOSEN: &str = "a group reads only values that are chosen";
+const CURRENT: &str = "a group misses no value that was chosen before it began";
+
+type Disk = MapStore<ring::Key, ring::Row>;
+
+pub(super) fn system() -> System {
+    System::new(
+        "group",
+        "3 nodes; 2 groups of 2 keys, from a replica's node or from another; 1 write, 1 copy and \
+         1 move of the ring beside them; any loss and delay",
+        178_841,
+        Setup,
+        &[
+            ("a group counts answers to an earlier one", Fault::Client(Rule::OwnAnswers), CURRENT),
+            ("a group adds up votes for two ballots", Fault::Client(Rule::OneBallot), CHOSEN),
+            ("a group trusts one replica", Fault::Client(Rule::Majority), CURRENT),
+            ("a group takes a ballot for a value", Fault::Client(Rule::ValueAwaited), CHOSEN),
+            ("a group counts copies as votes", Fault::Node(Mechanism::CopyIsNoVote), CHOSEN),
+            ("a group is answered in any epoch", Fault::Node(Mechanism::RingEpochCheck), CURRENT),
+        ],
+    )
+}
+
+#[derive(Clone, Copy)]
+enum Fault {
+    Client(Rule),
+    Node(Mechanism),
+}
+
+struct Setup(Option<Fault>);
+
+#[derive(Clone, Debug, Default, Hash)]
+struct World {
+    nodes: Vec<RingState<Disk>>,
+    /// The replica on the client's node, which may be outside the ring.
+    own: usize,
+    /// The nodes that have voted for the second value.
+    voters: BTreeSet<usize>,
+    has_moved: bool,
+    groups: u64,
+    /// The group in flight, and the newest value that was chosen when it began.
+    read: Option<(GroupRead, u64)>,
+    requests: BTreeMap<usize, ReadKeys>,
+    answers: BTreeSet<(usize, Votes)>,
+    has_read_second: bool,
+    has_gone_alone: bool,
+    is_unchosen: bool,
+    is_stale: bool,
+}
+
+#[derive(Clone, Debug)]
+enum Action {
+    Accept(usize),
+    Copy(usize),
+    Move,
+    Start,
+    Answer(usize),
+    Count(usize, Votes),
+}
+
+fn ring_of(members: [usize; NODES]) -> Ring {
+    Ring::with(members.map(Id::from), 1, 3)
+}
+
+fn view() -> View {
+    View::stable(1, ring_of([0, 1, 2]))
+}
+
+fn op_id(seq: u64) -> OpId {
+    OpId { gateway: CLIENT.into(), incarnation: 1, lane: 0, seq }
+}
+
+fn value(n: u64) -> Option<Value> {
+    Some(n.to_string().as_str().into())
+}
+
+/// Returns the register with the value `n`, in a ballot of that number.
+fn register(n: u64) -> Register {
+    let ballot = Ballot { epoch: 1, n, gateway: CLIENT.into(), incarnation: 1 };
+    let content = Content { version: n, value: value(n), recent: Vec::new() };
+    Register { promised: ballot, accepted: ballot, voted: true, content }
+}
+
+/// The value of `y`.
+const OF_Y: u64 = 7;
+
+impl World {
+    fn is_second_chosen(&self) -> bool {
+        self.voters.len() * 2 > NODES
+    }
+
+    fn newest(&self) -> u64 {
+        if self.has_moved { 3 } else { 1 + u64::from(self.is_second_chosen()) }
+    }
+
+    fn count(&mut self, src: usize, votes: Votes) -> Option<()> {
+        self.answers.remove(&(src, votes.clone()));
+        let ((read, oldest), mut ended) = (self.read.as_mut()?, Vec::new());
+        read.on_votes(src.into(), votes, |index, verdict| ended.push((index, verdict)));
+        let oldest = *oldest;
+        for ended in ended {
+            match ended {
+                (_, Verdict::Alone) => self.has_gone_alone = true,
+                (0, Verdict::Chosen(found)) => {
+                    let is_second = found == value(2) && self.is_second_chosen();
+                    self.has_read_second |= is_second;
+                    self.is_unchosen |= !is_second && found != value(1);
+                    self.is_stale |= (1..oldest).any(|older| found == value(older));
+                }
+                (_, Verdict::Chosen(found)) => self.is_unchosen |= found != value(OF_Y),
+            }
+        }
+        Some(())
+    }
+}
+
+impl Setup {
+    fn actor(&self) -> Grouping<Disk, Without> {
+        let lacks = if let Some(Fault::Node(lacks)) = self.0 { Some(lacks) } else { None };
+        let actors = RingActors::new(Timeouts::default(), RECENT, Without(lacks));
+        Grouping(RingActor::Node(actors.node(None)))
+    }
+
+    /// Delivers a message to a node, and returns its answer.
+    fn deliver(
+        &self,
+        world: &mut World,
+        (src, node): (usize, usize),
+        msg: Packet<Msg>,
+    ) -> Option<Packet<Msg>> {
+        let sent = steps::deliver(&self.actor(), &mut world.nodes[node], (src, node, msg));
+        sent.into_iter().find(|(_, dst, _)| *dst == src).map(|(.., answer)| answer)
+    }
+
+    /// Starts the next group. The client no longer waits for the last one.
+    fn start(&self, world: &mut World) -> Option<()> {
+        let without = if let Some(Fault::Client(rule)) = self.0 { Some(rule) } else { None };
+        let keys = [Key::from("x"), "y".into()];
+        world.groups += 1;
+        let place = (&view(), world.own.into());
+        let (read, requests) = GroupRead::start(op_id(world.groups), place, keys.iter(), without)?;
+        world.read = Some((read, world.newest()));
+        world.requests = requests.into_iter().map(|(node, it)| (node.into(), it)).collect();
+        Some(())
+    }
+}
+
+impl Model for Setup {
+    type State = World;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<World> {
+        let mut disk = Disk::default();
+        Node::init(&mut disk, view());
+        Node::plant(&mut disk, &"x".into(), register(1));
+        Node::plant(&mut disk, &"y".into(), register(OF_Y));
+        let start = |id| steps::start(&self.actor(), id, disk.clone());
+        let nodes = Vec::from_iter((0..NODES).map(start));
+        [0, CLIENT].map(|own| World { nodes: nodes.clone(), own, ..World::default() }).into()
+    }
+
+    fn actions(&self, world: &World, actions: &mut Vec<Action>) {
+        actions.extend((0..NODES).filter(|it| !world.voters.contains(it)).map(Action::Accept));
+        if !world.voters.is_empty() && !world.voters.contains(&1) {
+            actions.push(Action::Copy(1));
+        }
+        actions.extend((!world.has_moved).then_some(Action::Move));
+        actions.extend((world.groups < GROUPS).then_some(Action::Start));
+        actions.extend(world.requests.keys().copied().map(Action::Answer));
+        actions.extend(world.answers.iter().map(|(src, it)| Action::Count(*src, it.clone())));
+    }
+
+    fn next_state(&self, before: &World, action: Action) -> Option<World> {
+        let (mut world, key) = (before.clone(), Key::from("x"));
+        let Register { accepted, content, .. } = register(2);
+        match action {
+            Action::Accept(node) => {
+                let accept = Accept { id: op_id(0), key, ballot: accepted, content, rider: None };
+                let msg = Packet::Released(Msg::Accept(accept));
+                let answer = self.deliver(&mut world, (CLIENT, node), msg)?;
+                let Packet::Released(Msg::Accepted(_)) = answer else { return None };
+                world.voters.insert(node);
+            }
+            Action::Copy(node) => {
+                let rows = vec![Copied { key, accepted, voted: true, content }];
+                let msg = Msg::Copies(Copies { epoch: 1, rows, rest: Vec::new(), then: None });
+                self.deliver(&mut world, (*before.voters.first()?, node), Packet::Released(msg));
+            }
+            Action::Move => {
+                let view = View::joint(2, view().old, ring_of([3, 4, 5]));
+                let install = coordinator::Msg::Install(coordinator::msg::Install { view });
+                for node in 1..NODES {
+                    let msg = Packet::Released(Msg::Views(install.clone()));
+                    self.deliver(&mut world, (CLIENT, node), msg);
+                }
+                world.has_moved = true;
+            }
+            Action::Start => self.start(&mut world)?,
+            Action::Answer(node) => {
+                let msg = Packet::Extension(Extension::ReadKeys(world.requests.remove(&node)?));
+                let answer = self.deliver(&mut world, (CLIENT, node), msg)?;
+                let Packet::Extension(Extension::Votes(votes)) = answer else { return None };
+                world.answers.insert((node, votes));
+            }
+            Action::Count(src, votes) => world.count(src, votes)?,
+        }
+        Some(world)
+    }
+
+    fn format_action(&self, action: &Action) -> String {
+        match action {
+            Action::Accept(node) => format!("node {node} accepts the second value of x"),
+            Action::Copy(node) => format!("node {node} copies the second value of x"),
+            Action::Move => "the ring moves on, and chooses a third value of x".into(),
+            Action::Start => "the client asks all nodes for x and y".into(),
+            Action::Answer(node) => format!("node {node} answers"),
+            Action::Count(node, votes) => {
+                format!("the client gets the answer of node {node} to group {}", votes.id.seq)
+            }
+        }
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        let (always, sometimes) = (Property::<Self>::always, Property::<Self>::sometimes);
+        vec![
+            always(CHOSEN, |_, world| !world.is_unchosen),
+            always(CURRENT, |_, world| !world.is_stale),
+            sometimes("a group reads the second value", |_, world| world.has_read_second),
+            sometimes("a key goes on alone", |_, world| world.has_gone_alone),
+        ]
+    }
+}

@@ -1,0 +1,158 @@
+//! Reads the short values of many keys in one exchange with each replica.
+//!
+//! The model's `ring/group.rs` decides each key. This module chooses the batches that take part,
+//! sends the requests, and ends the wait.
+
+use crate::node::operate::Context;
+use crate::node::ring::observe::logs_operations;
+use crate::node::ring::{RingProtocol, machine};
+use crate::node::session::batches::Runs;
+use chainring_model::extension::Extension;
+use chainring_model::kv::{Key, Op, OpId, Outcome};
+use chainring_model::ring::group::{GroupRead, MAX_KEYS, Verdict, Votes};
+use stateright::actor::Id;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+/// Maximum number of groups in flight, which bounds the memory of their answers.
+const GROUPS: usize = 8;
+
+/// Capacity of the queue of answers. Further ones are dropped, like lost messages.
+const ANSWERS: usize = 256;
+
+/// Maximum size of a batch's commands. They run on the node's thread, outside an actor's step.
+const BATCH_BYTES: usize = 4 << 10;
+
+/// How long a group waits for votes, beyond two round trips.
+const PATIENCE: Duration = Duration::from_millis(100);
+
+/// The commands for one key that are sent together.
+pub(super) struct KeyBatch {
+    pub key: Key,
+    pub op: Op,
+    pub runs: Runs,
+    /// The index of its [`Pace`](super::pace::Pace), and when that has let it go.
+    pub pace: usize,
+    pub sent: Instant,
+}
+
+/// A node's groups of reads in flight.
+pub(super) struct Groups {
+    node: Arc<Context<RingProtocol>>,
+    answers: mpsc::Receiver<(Id, Votes)>,
+    /// The sequence number of the newest group.
+    newest: u64,
+    /// The groups by their sequence numbers.
+    in_flight: BTreeMap<u64, Group>,
+}
+
+struct Group {
+    read: GroupRead,
+    /// The batches whose keys have no verdict yet.
+    batches: Vec<Option<KeyBatch>>,
+    due: Instant,
+}
+
+impl Groups {
+    pub fn new(node: Arc<Context<RingProtocol>>) -> Self {
+        let (queue, answers) = mpsc::channel(ANSWERS);
+        node.clients[0].on_votes(move |src, votes| _ = queue.try_send((src, votes)));
+        Groups { node, answers, newest: 0, in_flight: BTreeMap::new() }
+    }
+
+    /// Sends those of `batches` that can be read in groups, and leaves the others there.
+    ///
+    /// A single read gains nothing from a group, and in a cold store all keys would wait for the
+    /// disk. The log of operations and the spans of traces come from the gateway's steps, so with
+    /// either of them every key is read alone.
+    pub fn send(&mut self, batches: &mut Vec<KeyBatch>) {
+        let is_cold = self.node.activity.is_cold.load(Relaxed);
+        if batches.len() < 2 || is_cold || logs_operations() || self.node.members.tuning.has_spans()
+        {
+            return;
+        }
+        let sizes = self.node.registry.sizes();
+        let may_join = |it: &mut KeyBatch| {
+            it.op.is_read()
+                && it.op.bytes() <= BATCH_BYTES
+                && it.runs.iter().all(|(run, _)| run.scripts.is_empty())
+                && sizes.of(&it.key) == 0
+        };
+        let mut members: Vec<_> = batches.extract_if(.., may_join).collect();
+        while !members.is_empty() {
+            let first = members.len().saturating_sub(MAX_KEYS);
+            let Some((seq, read)) = self.start(&members[first..]) else { break };
+            let due = members[first].sent + PATIENCE + self.node.clients[0].round_trip() * 2;
+            let batches = members.drain(first..).map(Some).collect();
+            self.in_flight.insert(seq, Group { read, batches, due });
+        }
+        batches.append(&mut members);
+    }
+
+    /// Sends a group's requests, if there may be another group. Returns its sequence number.
+    fn start(&mut self, members: &[KeyBatch]) -> Option<(u64, GroupRead)> {
+        let (client, level) = (&self.node.clients[0], self.node.level.in_use());
+        if self.in_flight.len() >= GROUPS || !level.reads_in_groups() {
+            return None;
+        }
+        let gateway = self.node.gateway(0)?;
+        self.newest += 1;
+        let (incarnation, seq) = (client.incarnation()?, self.newest);
+        let id = OpId { gateway: gateway.config.id, incarnation, lane: 0, seq };
+        let (own, keys) = (self.node.node.replica(), members.iter().map(|it| &it.key));
+        let (read, requests) =
+            gateway.with_view(|view| GroupRead::start(id, (view, own), keys, None))??;
+        for (replica, request) in requests {
+            client.send(replica, Extension::ReadKeys(request).at_level(level.number())?);
+        }
+        Some((seq, read))
+    }
+
+    /// Waits for a replica's answer. The future may be dropped at any time.
+    pub async fn next_answer(&mut self) -> Option<(Id, Votes)> {
+        self.answers.recv().await
+    }
+
+    /// Counts a replica's votes. Calls `end` with each batch that they decide, and with its outcome
+    /// unless it has to go on alone.
+    pub fn on_votes(
+        &mut self,
+        (src, votes): (Id, Votes),
+        mut end: impl FnMut(KeyBatch, Option<Outcome>),
+    ) {
+        let (seq, node, mut chosen) = (votes.id.seq, &self.node, 0);
+        let Some(Group { read, batches, .. }) = self.in_flight.get_mut(&seq) else { return };
+        read.on_votes(src, votes, |index, verdict| {
+            let Some(it) = batches[index].take() else { return };
+            let (Verdict::Chosen(value), Some(batch)) = (verdict, it.op.batch()) else {
+                return end(it, None);
+            };
+            let replies =
+                machine::read(batch, &it.key, value.as_ref(), |run| node.inputs.with_inputs(run));
+            chosen += 1;
+            end(it, Some(Outcome::of_runs(replies.into_iter().map(Some).collect())));
+        });
+        if let Some(gateway) = node.gateway(0) {
+            gateway.update(|status| status.keys_read_in_groups += chosen);
+        }
+        if read.is_over() {
+            self.in_flight.remove(&seq);
+        }
+    }
+
+    /// Returns when the oldest group stops waiting.
+    pub fn due(&self) -> Option<Instant> {
+        self.in_flight.values().next().map(|group| group.due)
+    }
+
+    /// Ends the groups that have waited in vain, and adds their undecided batches to `alone`.
+    pub fn expire(&mut self, now: Instant, alone: &mut Vec<KeyBatch>) {
+        while let Some(oldest) = self.in_flight.first_entry().filter(|it| it.get().due <= now) {
+            alone.extend(oldest.remove().batches.into_iter().flatten());
+        }
+    }
+}
