@@ -55,6 +55,7 @@ mod rolling;
 mod sealed;
 mod seeds;
 mod service;
+mod several_chains;
 mod telling;
 mod tls;
 mod torture;

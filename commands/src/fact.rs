@@ -26,6 +26,8 @@ pub enum Fact {
     FlushesKeys,
     /// Its reply depends on all keys of a database, and so on all chains.
     ReadsAllKeys,
+    /// It returns any key of a database, which any chain may have.
+    PicksKey,
     /// It may use keys that it does not name, so the replica needs the user's key patterns.
     FindsKeys,
     /// It only reads unless it has a second key.

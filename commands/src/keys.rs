@@ -79,9 +79,13 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "Moves a key to another database, unless it exists there.",
     ),
     row("randomkey", 1, "readonly", randomkey)
+        .with(&[Fact::PicksKey])
         .no_keys()
         .doc("1.0.0", "", "Returns the name of a random key.")
-        .differing("Every key can be chosen, but not with equal probability."),
+        .differing(
+            "Every key can be chosen, but not with equal probability. With several chains, a \
+             transaction or a script sees only the keys of its own.",
+        ),
     row("keys", 2, "readonly", listing::keys)
         .with(&[Fact::OnRingNode, Fact::ReadsAllKeys])
         .no_keys()

@@ -459,7 +459,7 @@ impl<P: Operate> Running<P> {
             access,
             room,
             full: Mutex::default(),
-            cut_off: Mutex::default(),
+            reach: Mutex::default(),
             slow: Mutex::default(),
             clocks: Clocks::new(Arc::clone(&inputs.time)),
             inputs,

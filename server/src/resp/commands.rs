@@ -24,6 +24,7 @@ mod monitor;
 mod ping;
 mod pubsub;
 mod quit;
+mod randomkey;
 mod reset;
 mod role;
 mod scan;

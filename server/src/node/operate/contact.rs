@@ -31,11 +31,20 @@ const SILENCE: Duration = Duration::from_secs(3);
 pub(super) const CUT_OFF: &str = "it cannot reach a majority of the nodes, and sends its clients \
     elsewhere. If the others are running, check the network (UDP)";
 
+/// What the probes have found.
+#[derive(Clone, Default)]
+pub(crate) struct Reach {
+    pub is_cut_off: bool,
+    /// The nodes that cannot serve clients, whatever the views say. If this node is cut off, they
+    /// are those on its side of the partition. Otherwise they are those of the other chains with
+    /// which it has no contact, since such a chain cannot remove its dead members.
+    pub unfit: BTreeSet<u32>,
+}
+
 impl<P: Operate> Context<P> {
-    /// Locks the set of nodes on this node's side of a partition: `None` unless it is cut off.
-    pub fn minority(&self) -> MutexGuard<'_, Option<BTreeSet<u32>>> {
+    pub fn reach(&self) -> MutexGuard<'_, Reach> {
         // Poisoning is harmless, since the value is only replaced whole.
-        self.cut_off.lock().unwrap_or_else(PoisonError::into_inner)
+        self.reach.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -49,9 +58,9 @@ pub(crate) async fn watch_contact<P: Operate>(node: Arc<Context<P>>) {
     let mut contact = Contact::default();
     loop {
         tick.tick().await;
-        let minority = contact.round(&node, rounds);
-        let is_cut_off = minority.is_some();
-        let was_cut_off = std::mem::replace(&mut *node.minority(), minority).is_some();
+        let reach = contact.round(&node, rounds);
+        let is_cut_off = reach.is_cut_off;
+        let was_cut_off = std::mem::replace(&mut *node.reach(), reach).is_cut_off;
         if is_cut_off && !was_cut_off {
             warn!(
                 "no majority of the nodes has answered for {} s: this node closes its clients' \
@@ -78,13 +87,12 @@ struct Contact {
 }
 
 impl Contact {
-    /// Collects answers and sends new probes. If this node is cut off, returns the nodes that still
-    /// answer and seem cut off too.
-    fn round<P: Operate>(&mut self, node: &Context<P>, rounds: u64) -> Option<BTreeSet<u32>> {
+    /// Collects answers and sends new probes.
+    fn round<P: Operate>(&mut self, node: &Context<P>, rounds: u64) -> Reach {
         self.round += 1;
         self.answered.insert(node.node.id, self.round);
         // The nodes of the chains with which this node is in contact.
-        let mut in_contact = BTreeSet::new();
+        let (mut in_contact, mut silent) = (BTreeSet::new(), BTreeSet::new());
         for (number, client) in node.clients.iter().enumerate() {
             let (heard, has_written) = client.take_contact();
             let gateway = node.gateway(number);
@@ -123,6 +131,8 @@ impl Contact {
                 if is_in_contact {
                     in_contact.extend(cluster.nodes_of(chain).map(|other| other.id));
                     in_contact.extend((chain == node.node.chain).then_some(node.node.id));
+                } else if chain != node.node.chain && self.round > rounds {
+                    silent.extend(cluster.nodes_of(chain).map(|other| other.id));
                 }
                 asked
             });
@@ -132,10 +142,11 @@ impl Contact {
         }
         // `written` starts at 0, so a newly started node also gets a grace period of `rounds`.
         if in_contact.contains(&node.node.id) || self.round - self.written <= rounds {
-            return None;
+            return Reach { is_cut_off: false, unfit: silent };
         }
         let others = self.answered.keys().copied().filter(|other| !in_contact.contains(other));
-        Some(others.filter(|other| self.reaches(*other, rounds)).collect())
+        let unfit = others.filter(|other| self.reaches(*other, rounds)).collect();
+        Reach { is_cut_off: true, unfit }
     }
 
     fn reaches(&self, node: u32, rounds: u64) -> bool {

@@ -1,5 +1,6 @@
 //! The state that a running node's tasks share, and its sections of `INFO`.
 
+use super::contact::Reach;
 use super::{Access, Clocks, Operate, SlowMembers};
 use crate::config::{Cluster, NodeConfig};
 use crate::node::activity::Activity;
@@ -46,9 +47,8 @@ pub(crate) struct Context<P: Operate> {
     pub room: Room,
     /// For each chain, the nodes whose disks are nearly full.
     pub full: Mutex<Vec<BTreeSet<u32>>>,
-    /// The nodes still reachable while this node is cut off from the majority, and otherwise
-    /// `None`.
-    pub cut_off: Mutex<Option<BTreeSet<u32>>>,
+    /// Whether this node and the other chains are in contact with their coordinators.
+    pub reach: Mutex<Reach>,
     /// The members that slow this node's chain.
     pub slow: Mutex<SlowMembers>,
     /// The time that the nodes have agreed on. See [`Context::now`].
@@ -65,7 +65,7 @@ impl<P: Operate> Context<P> {
         let mut chainring = vec![
             line("protocol", P::NAME.to_string()),
             line("node", self.node.id.to_string()),
-            line("ready", yes_or_no(self.minority().is_none()).to_string()),
+            line("ready", yes_or_no(!self.reach().is_cut_off).to_string()),
             line("operations_under_way", under_way.to_string()),
             line("long_step_ms", self.activity.step.age(BootClock.now()).as_millis().to_string()),
             line("log_lines_lost", tell::lost().to_string()),

@@ -3,7 +3,7 @@
 //! This module checks a command against the limits, and encodes it as an [`Item`] for the chain
 //! that stores its keys.
 
-use super::{function, script};
+use super::{function, randomkey, script};
 use crate::resp::backend::encoded;
 use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags};
 use crate::resp::executor::{Executor, OVER_MEMORY};
@@ -60,6 +60,8 @@ fn handler(spec: &Spec) -> fn(&mut Call<'_>) -> CommandResult {
         script::kill
     } else if function::is_change(spec) {
         change_functions
+    } else if spec.has(Fact::PicksKey) {
+        pick_key
     } else if has_one_key(spec) {
         route_one_key
     } else {
@@ -73,6 +75,10 @@ fn change_functions(call: &mut Call<'_>) -> CommandResult {
         return Ok(routed);
     }
     function::change_everywhere(call, encoded(|run| run.command(0, call.words, false, 0)))
+}
+
+fn pick_key(call: &mut Call<'_>) -> CommandResult {
+    if call.executor()?.node().count() == 1 { route(call) } else { randomkey::of_any_chain(call) }
 }
 
 /// Returns whether a command uses only the key after its name, and concerns no blocked client.
