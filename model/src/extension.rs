@@ -71,7 +71,7 @@ pub const LIST: [Listed; 7] = [
     Listed { number: 3, level: 3, max_bytes: 2 },    // Backlog
     Listed { number: 4, level: 3, max_bytes: 12 },   // Executing
     Listed { number: 5, level: 3, max_bytes: 128 << 10 }, // ReadKeys
-    Listed { number: 6, level: 3, max_bytes: 2 << 20 }, // Votes
+    Listed { number: 6, level: 3, max_bytes: 3 << 20 }, // Votes
 ];
 
 impl Extension {

@@ -33,7 +33,8 @@ use crate::mutants::Catch;
 /// Returns all models. The first word of a model's name is its family.
 pub fn all() -> Vec<System> {
     let mut all = connection::systems();
-    all.extend([audit::system(), fetch::system(), group::system(), listing::system()]);
+    all.extend([audit::system(), fetch::system(), listing::system()]);
+    all.extend(group::systems());
     all.extend(busy::systems());
     all.extend(clocks::systems());
     all.extend(fatal::systems());

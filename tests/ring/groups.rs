@@ -14,7 +14,7 @@ fn keys() -> Vec<String> {
 /// Every tenth key is absent, and every hundredth value is too long for a group.
 fn values(round: usize) -> Vec<Option<String>> {
     let value =
-        |n: usize| format!("{round}:{n}:{}", "v".repeat(if n % 100 == 1 { 5000 } else { 0 }));
+        |n: usize| format!("{round}:{n}:{}", "v".repeat(if n % 100 == 1 { 9000 } else { 0 }));
     (0..KEYS).map(|n| (n % 10 != round).then(|| value(n))).collect()
 }
 

@@ -32,7 +32,7 @@ use std::collections::BTreeMap;
 pub const MAX_KEYS: usize = 256;
 
 /// Maximum size of a value in an answer.
-pub const MAX_VALUE_BYTES: usize = 4 << 10;
+pub const MAX_VALUE_BYTES: usize = 8 << 10;
 
 /// A client's request to a replica for its votes on several keys.
 #[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
@@ -87,6 +87,16 @@ pub enum Rule {
     ValueAwaited,
 }
 
+/// The rule that a mutant lacks, if any.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+struct Rules(Option<Rule>);
+
+impl Rules {
+    fn keeps(self, rule: Rule) -> bool {
+        self.0 != Some(rule)
+    }
+}
+
 /// A client's state while it reads a group of keys.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct GroupRead {
@@ -96,7 +106,7 @@ pub struct GroupRead {
     /// The replicas that have not answered. Each has the indexes of the keys in its request, and
     /// whether their values were wanted.
     asked: BTreeMap<Id, Vec<(usize, bool)>>,
-    without: Option<Rule>,
+    rules: Rules,
 }
 
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
@@ -141,19 +151,19 @@ impl GroupRead {
             ((replica, indexes), (replica, ReadKeys { epoch, id, keys }))
         };
         let (asked, requests) = requests.into_iter().map(split).unzip();
-        Some((GroupRead { id, tallies, asked, without }, requests))
+        Some((GroupRead { id, tallies, asked, rules: Rules(without) }, requests))
     }
 
     /// Counts a replica's first answer. Calls `end` with the index of each key that this decides.
     pub fn on_votes(&mut self, src: Id, answer: Votes, mut end: impl FnMut(usize, Verdict)) {
-        if answer.id != self.id && self.without != Some(Rule::OwnAnswers) {
+        if answer.id != self.id && self.rules.keeps(Rule::OwnAnswers) {
             return;
         }
         let mut votes = answer.votes.into_iter();
         for (index, has_value) in self.asked.remove(&src).unwrap_or_default() {
             let (vote, tally) = (votes.next().flatten(), &mut self.tallies[index]);
             if let Some(verdict) =
-                tally.as_mut().and_then(|it| it.count(vote, has_value, self.without))
+                tally.as_mut().and_then(|it| it.count(vote, has_value, self.rules))
             {
                 *tally = None;
                 end(index, verdict);
@@ -168,24 +178,18 @@ impl GroupRead {
 }
 
 impl Tally {
-    fn count(
-        &mut self,
-        vote: Option<KeyVote>,
-        has_value: bool,
-        without: Option<Rule>,
-    ) -> Option<Verdict> {
-        let keeps = |rule| without != Some(rule);
+    fn count(&mut self, vote: Option<KeyVote>, has_value: bool, rules: Rules) -> Option<Verdict> {
         let Some(KeyVote { accepted, voted, value }) = vote else { return Some(Verdict::Alone) };
-        if self.answers > 0 && accepted != self.ballot && keeps(Rule::OneBallot) {
+        if self.answers > 0 && accepted != self.ballot && rules.keeps(Rule::OneBallot) {
             return Some(Verdict::Alone);
         }
         self.ballot = accepted;
         self.answers += 1;
         self.votes += usize::from(voted);
-        if has_value || !keeps(Rule::ValueAwaited) {
+        if has_value || !rules.keeps(Rule::ValueAwaited) {
             self.value.get_or_insert(value);
         }
-        let is_chosen = self.votes * 2 > self.replicas || !keeps(Rule::Majority);
+        let is_chosen = self.votes * 2 > self.replicas || !rules.keeps(Rule::Majority);
         match self.value.take_if(|_| is_chosen) {
             Some(value) => Some(Verdict::Chosen(value)),
             None => (self.answers == self.replicas).then_some(Verdict::Alone),

@@ -20,29 +20,37 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const NODES: usize = 3;
 const CLIENT: usize = 9;
-const GROUPS: u64 = 2;
 
 const CHOSEN: &str = "a group reads only values that are chosen";
 const CURRENT: &str = "a group misses no value that was chosen before it began";
 
 type Disk = MapStore<ring::Key, ring::Row>;
 
-pub(super) fn system() -> System {
-    System::new(
-        "group",
-        "3 nodes; 2 groups of 2 keys, from a replica's node or from another; 1 write, 1 copy and \
-         1 move of the ring beside them; any loss and delay",
-        178_841,
-        Setup,
-        &[
-            ("a group counts answers to an earlier one", Fault::Client(Rule::OwnAnswers), CURRENT),
-            ("a group adds up votes for two ballots", Fault::Client(Rule::OneBallot), CHOSEN),
-            ("a group trusts one replica", Fault::Client(Rule::Majority), CURRENT),
-            ("a group takes a ballot for a value", Fault::Client(Rule::ValueAwaited), CHOSEN),
-            ("a group counts copies as votes", Fault::Node(Mechanism::CopyIsNoVote), CHOSEN),
-            ("a group is answered in any epoch", Fault::Node(Mechanism::RingEpochCheck), CURRENT),
-        ],
-    )
+pub(super) fn systems() -> [System; 2] {
+    use Fault::{Client, Node};
+    [
+        System::new(
+            "group",
+            "3 nodes; 1 group of 2 keys, from a replica's node or from another; 1 write, 1 copy \
+             and 1 move of the ring beside it; any loss and delay",
+            7_545,
+            |fault| Setup { groups: 1, fault },
+            &[
+                ("a group adds up votes for two ballots", Client(Rule::OneBallot), CHOSEN),
+                ("a group trusts one replica", Client(Rule::Majority), CURRENT),
+                ("a group takes a ballot for a value", Client(Rule::ValueAwaited), CHOSEN),
+                ("a group counts copies as votes", Node(Mechanism::CopyIsNoVote), CHOSEN),
+                ("a group is answered in any epoch", Node(Mechanism::RingEpochCheck), CURRENT),
+            ],
+        ),
+        System::new(
+            "group-twice",
+            "the same with 2 groups, one after the other, and without the copy and the move",
+            24_246,
+            |fault| Setup { groups: 2, fault },
+            &[("a group counts answers to an earlier one", Client(Rule::OwnAnswers), CURRENT)],
+        ),
+    ]
 }
 
 #[derive(Clone, Copy)]
@@ -51,7 +59,10 @@ enum Fault {
     Node(Mechanism),
 }
 
-struct Setup(Option<Fault>);
+struct Setup {
+    groups: u64,
+    fault: Option<Fault>,
+}
 
 #[derive(Clone, Debug, Default, Hash)]
 struct World {
@@ -140,7 +151,7 @@ impl World {
 
 impl Setup {
     fn actor(&self) -> Grouping<Disk, Without> {
-        let lacks = if let Some(Fault::Node(lacks)) = self.0 { Some(lacks) } else { None };
+        let lacks = if let Some(Fault::Node(lacks)) = self.fault { Some(lacks) } else { None };
         let actors = RingActors::new(Timeouts::default(), RECENT, Without(lacks));
         Grouping(RingActor::Node(actors.node(None)))
     }
@@ -158,7 +169,7 @@ impl Setup {
 
     /// Starts the next group. The client no longer waits for the last one.
     fn start(&self, world: &mut World) -> Option<()> {
-        let without = if let Some(Fault::Client(rule)) = self.0 { Some(rule) } else { None };
+        let without = if let Some(Fault::Client(rule)) = self.fault { Some(rule) } else { None };
         let keys = [Key::from("x"), "y".into()];
         world.groups += 1;
         let place = (&view(), world.own.into());
@@ -185,11 +196,12 @@ impl Model for Setup {
 
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
         actions.extend((0..NODES).filter(|it| !world.voters.contains(it)).map(Action::Accept));
-        if !world.voters.is_empty() && !world.voters.contains(&1) {
-            actions.push(Action::Copy(1));
+        if self.groups == 1 {
+            let may_copy = !world.voters.is_empty() && !world.voters.contains(&1);
+            actions.extend(may_copy.then_some(Action::Copy(1)));
+            actions.extend((!world.has_moved).then_some(Action::Move));
         }
-        actions.extend((!world.has_moved).then_some(Action::Move));
-        actions.extend((world.groups < GROUPS).then_some(Action::Start));
+        actions.extend((world.groups < self.groups).then_some(Action::Start));
         actions.extend(world.requests.keys().copied().map(Action::Answer));
         actions.extend(world.answers.iter().map(|(src, it)| Action::Count(*src, it.clone())));
     }

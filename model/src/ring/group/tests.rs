@@ -30,7 +30,7 @@ fn answer(lengths: &[usize], epoch: u64, keys: Vec<(kv::Key, bool)>) -> Option<V
 #[test]
 fn only_short_values_that_are_wanted_are_sent() {
     let lengths = [MAX_VALUE_BYTES, MAX_VALUE_BYTES + 1];
-    let keys = [("4096", true), ("4096", false), ("4097", true), ("4097", false), ("no", true)];
+    let keys = [("8192", true), ("8192", false), ("8193", true), ("8193", false), ("no", true)];
     let keys = keys.map(|(key, wants_value)| (key.into(), wants_value)).to_vec();
     let votes = answer(&lengths, 1, keys).expect("an answer").votes.into_iter();
     let sent: Vec<_> = votes.map(|vote| Some(vote?.value.map(|it| it.len()))).collect();
@@ -87,4 +87,14 @@ fn half_of_the_votes_and_copies_decide_nothing() {
         read.on_votes(src.into(), Votes { id: id(), votes }, |_, verdict| ended.push(verdict));
     }
     assert_eq!(ended, [Verdict::Alone]);
+}
+
+#[test]
+fn an_answer_to_a_group_of_an_earlier_start_is_ignored() {
+    let (view, key) = (View::stable(1, ring(1)), kv::Key::from("k"));
+    let restarted = OpId { incarnation: 2, ..id() };
+    let start = GroupRead::start(restarted, (&view, 0.into()), [&key].into_iter(), None);
+    let mut read = start.expect("a stable view").0;
+    read.on_votes(0.into(), answer(&[], 1, vec![(key, true)]).expect("an answer"), |_, _| ());
+    assert!(!read.is_over());
 }

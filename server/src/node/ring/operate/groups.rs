@@ -7,9 +7,10 @@ use crate::node::operate::Context;
 use crate::node::ring::observe::logs_operations;
 use crate::node::ring::{RingProtocol, machine};
 use crate::node::session::batches::Runs;
+use crate::resp::LARGE;
 use chainring_model::extension::Extension;
 use chainring_model::kv::{Key, Op, OpId, Outcome};
-use chainring_model::ring::group::{GroupRead, MAX_KEYS, Verdict, Votes};
+use chainring_model::ring::group::{GroupRead, MAX_KEYS, MAX_VALUE_BYTES, Verdict, Votes};
 use stateright::actor::Id;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,6 +30,9 @@ const BATCH_BYTES: usize = 4 << 10;
 
 /// How long a group waits for votes, beyond two round trips.
 const PATIENCE: Duration = Duration::from_millis(100);
+
+// The node learns which values are large, and keeps their keys out of later groups.
+const _: () = assert!(MAX_VALUE_BYTES == LARGE);
 
 /// The commands for one key that are sent together.
 pub(super) struct KeyBatch {
