@@ -93,4 +93,6 @@ features! {
     has_quic: THREE,
     /// Whether a ring's replicas answer reads of many keys.
     reads_in_groups: THREE,
+    /// Whether a journal's records may refer to values in earlier ones.
+    journals_references: THREE,
 }

@@ -36,6 +36,7 @@
 use std::cell::Cell;
 use std::fmt;
 use std::marker::PhantomData;
+use std::ops::Range;
 
 use bincode::config::{self, Configuration};
 use bincode::enc::write::Writer;
@@ -76,6 +77,24 @@ const ALLOCATION: usize = 32;
 /// Minimum capacities of a non-empty list and map.
 const MIN_LIST_CAPACITY: usize = 4;
 const MIN_MAP_CAPACITY: usize = 12;
+
+/// The length from which a byte string is a [`LongString`].
+const LONG_STRING: usize = 32;
+
+/// Where the encoder has found a long byte string, and where it has put it.
+#[derive(Clone, Copy)]
+pub(crate) struct LongString {
+    /// The low bits of its address.
+    pub address: u32,
+    pub at: u32,
+    pub length: u32,
+}
+
+impl LongString {
+    pub fn range(self) -> Range<usize> {
+        self.at as usize..self.at as usize + self.length as usize
+    }
+}
 
 /// Why a value could not be encoded or decoded.
 #[derive(Debug, Error)]
@@ -121,7 +140,7 @@ pub(crate) fn encode_within<T: Serialize + ?Sized>(
     bytes: &mut Vec<u8>,
     limit: usize,
 ) -> Result<(), CodecError> {
-    append(value, bytes, limit, limit).map(drop)
+    append(value, (bytes, None), limit, limit).map(drop)
 }
 
 /// Appends the bytes of a value of up to [`MAX_LARGE_BYTES`]. A long value is measured first, so
@@ -130,25 +149,36 @@ pub(crate) fn encode_large_into<T: Serialize + ?Sized>(
     value: &T,
     bytes: &mut Vec<u8>,
 ) -> Result<(), CodecError> {
-    let start = bytes.len();
-    let length = append(value, bytes, MAX_BYTES / 2, MAX_LARGE_BYTES)?;
+    encode_noting(value, bytes, None)
+}
+
+/// Works like [`encode_large_into`], and appends the value's long byte strings to `strings`.
+#[inline]
+pub(crate) fn encode_noting<T: Serialize + ?Sized>(
+    value: &T,
+    bytes: &mut Vec<u8>,
+    mut strings: Option<&mut Vec<LongString>>,
+) -> Result<(), CodecError> {
+    let (start, noted) = (bytes.len(), strings.as_ref().map_or(0, |it| it.len()));
+    let length = append(value, (bytes, strings.as_deref_mut()), MAX_BYTES / 2, MAX_LARGE_BYTES)?;
     if bytes.len() == start + length {
         return Ok(());
     }
     bytes.truncate(start);
+    strings.iter_mut().for_each(|strings| strings.truncate(noted));
     bytes.reserve_exact(length);
-    encode_within(value, bytes, MAX_LARGE_BYTES)
+    append(value, (bytes, strings), MAX_LARGE_BYTES, MAX_LARGE_BYTES).map(drop)
 }
 
 /// Appends at most `copied` bytes of `value`, and returns its whole length.
 fn append<T: Serialize + ?Sized>(
     value: &T,
-    bytes: &mut Vec<u8>,
+    (bytes, strings): (&mut Vec<u8>, Option<&mut Vec<LongString>>),
     copied: usize,
     limit: usize,
 ) -> Result<usize, CodecError> {
     let start = bytes.len();
-    let mut appender = Appender { bytes, length: 0, copied, limit };
+    let mut appender = Appender { bytes, strings, length: 0, copied, limit };
     let result = bincode::serde::encode_into_writer(value, &mut appender, CONFIG);
     let length = appender.length;
     result.map(|()| length).map_err(|e| {
@@ -239,6 +269,7 @@ const CONFIG: Configuration = config::standard();
 /// Appends to a vector, up to `copied` bytes. Further bytes are only counted, up to `limit`.
 struct Appender<'a> {
     bytes: &'a mut Vec<u8>,
+    strings: Option<&'a mut Vec<LongString>>,
     length: usize,
     copied: usize,
     limit: usize,
@@ -249,6 +280,13 @@ impl Writer for Appender<'_> {
     fn write(&mut self, more: &[u8]) -> Result<(), EncodeError> {
         self.length += more.len();
         if self.length <= self.copied {
+            if more.len() >= LONG_STRING
+                && let Some(strings) = &mut self.strings
+            {
+                let [address, at, length] = [more.as_ptr().addr(), self.bytes.len(), more.len()];
+                let (address, at, length) = (address as u32, at as u32, length as u32);
+                strings.push(LongString { address, at, length });
+            }
             self.bytes.extend_from_slice(more);
         } else if self.length > self.limit {
             return Err(EncodeError::UnexpectedEnd);

@@ -16,6 +16,12 @@
 //! LMDB transaction. So a save of any size is durable whole or not at all. Beside a large store
 //! that wait is long, so a large record first tries to extend the active file.
 //!
+//! # A value is written once
+//!
+//! A replica saves a value in its log, and again in a row when it commits. The later record can
+//! refer to the earlier one's bytes (module `part`), but only within one file. After a rotation
+//! the value is written again, so each file can be replayed without the other.
+//!
 //! # When stores are slower than the journal
 //!
 //! In a large store nearly every write changes a different page, so clients can outrun the
@@ -63,6 +69,7 @@ mod activity;
 mod checkpoint;
 mod direct;
 mod file;
+mod part;
 mod plan;
 mod pressure;
 mod recovery;
@@ -85,11 +92,12 @@ use serde::de::DeserializeOwned;
 
 pub use crate::compat::Room;
 use crate::disk::{DiskError, Disks};
-use crate::store::{Identity, LmdbDisk, LmdbStore, NewestFile, Position, Published};
+use crate::store::{Identity, LmdbDisk, LmdbStore, NewestFile, Originals, Position, Published};
 use checkpoint::{Checkpointer, InactiveFile, Save, Shared};
 #[doc(hidden)]
 pub use file::delay_syncs;
 use file::{BLOCK, JournalFile, RECORD_HEADER};
+use part::NewPart;
 use plan::Plan;
 pub use recovery::stores_of;
 use slices::Copied;
@@ -103,9 +111,6 @@ const LONG_RECORD: usize = 4 << 20;
 const EXTENDING_RECORD: usize = 512 << 10;
 /// How often a commit that waits for a checkpoint's progress looks again.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
-/// Size of the header that precedes each store's writes in a record. It holds the store's index and
-/// the length of the writes in bytes.
-const PART_HEADER: usize = 8;
 
 /// File sizes and checkpoint interval of a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -161,15 +166,24 @@ pub struct Journal<K, V> {
     is_upgraded: bool,
 }
 
-/// A switch that raises a journal's stores to the newest [format](crate::store::FORMAT).
+/// The switches that let a journal and its stores take formats that older releases lack.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
-pub struct Upgrade(Arc<AtomicBool>);
+pub struct Upgrade {
+    stores: Arc<AtomicBool>,
+    references: Arc<AtomicBool>,
+}
 
 impl Upgrade {
-    /// Asks for the upgrade. It is durable before any later save, and cannot be undone.
+    /// Raises the stores to the newest [format](crate::store::FORMAT). That is durable before any
+    /// later save, and cannot be undone.
     pub fn request(&self) {
-        self.0.store(true, Ordering::Release);
+        self.stores.store(true, Ordering::Release);
+    }
+
+    /// Lets records refer to values in earlier ones, until the journal is closed.
+    pub fn allow_references(&self) {
+        self.references.store(true, Ordering::Release);
     }
 }
 
@@ -326,14 +340,14 @@ where
         self.shared.activity.clone()
     }
 
-    /// Returns the switch that raises the stores' format.
+    /// Returns the switches that raise the formats.
     #[doc(hidden)]
     pub fn upgrade(&self) -> Upgrade {
         self.upgrade.clone()
     }
 
     fn upgrade_if_requested(&mut self) -> Result<(), DiskError> {
-        if !self.is_upgraded && self.upgrade.0.load(Ordering::Acquire) {
+        if !self.is_upgraded && self.upgrade.stores.load(Ordering::Acquire) {
             self.shared.upgrade()?;
             self.is_upgraded = true;
         }
@@ -357,12 +371,16 @@ where
             self.shared.check_running()?;
             thread::sleep(POLL_INTERVAL);
         }
-        self.activity().during(bytes, || self.make_durable(saves))
+        self.activity().during(bytes, || self.make_durable(saves, bytes))
     }
 
-    fn make_durable(&mut self, saves: &mut Vec<(usize, LmdbStore<K, V>)>) -> Result<(), DiskError> {
+    fn make_durable(
+        &mut self,
+        saves: &mut Vec<(usize, LmdbStore<K, V>)>,
+        bytes: usize,
+    ) -> Result<(), DiskError> {
         let plan = self.shared.plan();
-        let is_recorded = self.write(saves, plan)?;
+        let is_recorded = self.write(saves, bytes, plan)?;
         if !is_recorded {
             // Otherwise all earlier writes would join this transaction, with their pages in memory.
             self.shared.flush()?;
@@ -391,12 +409,15 @@ where
     }
 
     /// Appends the saves' new writes as one record, rotating to the other journal file if needed.
-    /// Returns `false` if the writes fit in neither file.
-    fn write(&mut self, saves: &[(usize, LmdbStore<K, V>)], plan: Plan) -> Result<bool, DiskError> {
-        let new = |(index, save): &(usize, LmdbStore<K, V>)| {
-            save.bytes_since(self.stores[*index].at.stamp) + PART_HEADER
-        };
-        let length = RECORD_HEADER + saves.iter().map(new).sum::<usize>();
+    /// Returns `false` if the writes, which have so many `bytes`, fit in neither file.
+    fn write(
+        &mut self,
+        saves: &[(usize, LmdbStore<K, V>)],
+        bytes: usize,
+        plan: Plan,
+    ) -> Result<bool, DiskError> {
+        // References only shorten a record.
+        let length = RECORD_HEADER + saves.len() * part::HEADER + bytes;
         self.record.clear();
         let long = LONG_RECORD.min(plan.bytes / 8);
         // Start at an aligned address, so that a direct write needs no copy.
@@ -433,24 +454,7 @@ where
         let is_recorded = self.file.fits(length);
         // Write the record even if the saves do not fit: a new journal file must start with the
         // list of stores.
-        let parts = saves.iter().filter(|_| is_recorded).map(|(index, save)| {
-            let since = self.stores[*index].at.stamp;
-            ([*index, save.bytes_since(since)].map(|it| (it as u32).to_le_bytes()), save, since)
-        });
-        self.number += 1;
-        if is_recorded && length > long {
-            let names = once(self.record[start + RECORD_HEADER..].to_vec());
-            let pieces = parts.flat_map(|(header, save, since)| {
-                once(header.concat()).chain(save.pieces_since(since, long / 4))
-            });
-            self.file.append_pieces(self.number, length - RECORD_HEADER, names.chain(pieces))?;
-        } else {
-            for (header, save, since) in parts {
-                self.record.extend_from_slice(header.as_flattened());
-                save.copy_since(since, &mut self.record);
-            }
-            self.file.append(self.number, &mut self.record, start)?;
-        }
+        self.append(if is_recorded { saves } else { &[] }, start, long)?;
         // Recycle the old journal file only after the new file's first record is durable, so that
         // recovery always finds a record that lists the stores.
         if let Some(full) = full {
@@ -458,6 +462,36 @@ where
             self.shared.leave(full);
         }
         Ok(is_recorded)
+    }
+
+    /// Completes the record that begins at `start` of the buffer, and appends it to the active
+    /// file. One of more than `long` bytes is written in pieces.
+    fn append(
+        &mut self,
+        saves: &[(usize, LmdbStore<K, V>)],
+        start: usize,
+        long: usize,
+    ) -> Result<(), DiskError> {
+        let may_refer = self.upgrade.references.load(Ordering::Acquire);
+        let (mut parts, mut length) = (Vec::with_capacity(saves.len()), self.record.len() - start);
+        for (store, save) in saves {
+            let place = self.file.end() + length + part::HEADER;
+            let file = may_refer.then_some((&mut self.file.originals, place));
+            let writes = save.excerpt(self.stores[*store].at.stamp, file);
+            self.file.omitted += part::omitted(writes.references.iter().copied());
+            let part = NewPart { store: *store, writes, may_refer };
+            length += part.len();
+            parts.push(part);
+        }
+        self.number += 1;
+        if !parts.is_empty() && length > long {
+            let names = once(self.record[start + RECORD_HEADER..].to_vec());
+            let pieces = parts.into_iter().flat_map(|part| part.into_pieces(long / 4));
+            self.file.append_pieces(self.number, length - RECORD_HEADER, names.chain(pieces))
+        } else {
+            parts.into_iter().for_each(|part| part.append_to(&mut self.record));
+            self.file.append(self.number, &mut self.record, start)
+        }
     }
 }
 
@@ -490,7 +524,7 @@ where
     /// journal gives its memory back.
     fn tend(&mut self) -> Result<(), DiskError> {
         if std::mem::replace(&mut self.tended, self.number) == self.number {
-            self.record = Vec::new();
+            (self.record, self.file.originals) = (Vec::new(), Originals::default());
             crate::allocator::release();
         }
         self.newest.sync_if_idle();

@@ -136,6 +136,7 @@
 mod cache;
 mod disk;
 mod engine;
+mod excerpt;
 mod gaps;
 mod identity;
 mod integrity;
@@ -170,12 +171,13 @@ pub use crate::compat::StoreFailed;
 pub use disk::{Check, DATA, FORMAT, LmdbDisk, LmdbOptions, LmdbStats, whose};
 pub(crate) use disk::{SliceLimit, UNSLICED, growth_limit};
 pub(crate) use engine::Published;
+pub(crate) use excerpt::{Excerpt, Originals, Reference};
 pub use identity::Identity;
 pub(crate) use integrity::{JournalPosition, NewestFile};
 use keys::KeyBytes;
 use layers::{Layers, Origin};
-pub(crate) use memtable::free_spare_buffers;
 use memtable::{Span, Writer};
+pub(crate) use memtable::{are_intact, free_spare_buffers};
 #[doc(hidden)]
 pub use prefetch::major_faults;
 use rows::{Direction, EachRow, Row, ScanMode, half_open};
@@ -342,20 +344,19 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         self.layers.since(stamp, upto)
     }
 
-    /// Returns how many bytes [`copy_since`](Self::copy_since) appends.
+    /// Returns the length of the encoded writes after sequence number `stamp`.
     pub(crate) fn bytes_since(&self, stamp: u64) -> usize {
         self.since(stamp, self.position.stamp).iter().map(Span::bytes).sum()
     }
 
-    /// Appends the encoded writes after sequence number `stamp` to `bytes`, for
-    /// [`replay`](Self::replay).
-    pub(crate) fn copy_since(&self, stamp: u64, bytes: &mut Vec<u8>) {
-        self.since(stamp, self.position.stamp).iter().for_each(|span| span.copy(bytes));
-    }
-
-    /// Returns the same bytes as [`copy_since`](Self::copy_since), at most `length` at a time.
-    pub(crate) fn pieces_since(&self, stamp: u64, length: usize) -> impl Iterator<Item = Vec<u8>> {
-        self.since(stamp, self.position.stamp).into_iter().flat_map(move |span| span.pieces(length))
+    /// Returns the encoded writes after sequence number `stamp`, for [`replay`](Self::replay). If
+    /// they go to an offset of a file with these originals, they lack the strings that it has.
+    pub(crate) fn excerpt(&self, stamp: u64, file: Option<(&mut Originals, usize)>) -> Excerpt {
+        let spans = self.since(stamp, self.position.stamp);
+        match file {
+            Some((originals, place)) => Excerpt::beside(spans, originals, place),
+            None => Excerpt::whole(spans),
+        }
     }
 
     /// Applies encoded writes. Returns `false` if they are malformed, which leaves the handle
@@ -469,8 +470,9 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> Store<K, V> for LmdbStore<K
 
     fn put(&mut self, key: K, row: V) {
         let bytes = self.key_bytes(&key);
-        let written =
-            self.write(|writer| writer.put(&bytes, |to| codec::encode_large_into(&row, to)));
+        let written = self.write(|writer| {
+            writer.put(&bytes, |to, strings| codec::encode_noting(&row, to, Some(strings)))
+        });
         if let Err(why) = written {
             self.fail(format!("encode the row at {key:?}"), why.to_string());
         }

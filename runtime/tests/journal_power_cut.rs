@@ -8,11 +8,12 @@
 
 mod power;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs;
 use std::ops::Bound::Unbounded;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
 use chainring_runtime::disk::{DiskError, Disks};
@@ -21,6 +22,8 @@ use chainring_runtime::store::{Check, LmdbDisk, LmdbOptions, LmdbStore};
 use chainring_runtime::whole::WholeDisk;
 use chainring_store::{OrderedKey, Store};
 use power::{Event, turn, watch};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Key(u32);
@@ -75,13 +78,13 @@ fn open(dir: &Path) -> Result<TheJournal, DiskError> {
     open_within(dir, OPTIONS, None)
 }
 
-fn open_within(
+fn open_within<V: Serialize + DeserializeOwned + 'static>(
     dir: &Path,
     options: JournalOptions,
     memory: Option<usize>,
-) -> Result<TheJournal, DiskError> {
+) -> Result<Journal<Key, V>, DiskError> {
     let disk = |name: &&str| LmdbDisk::open(&dir.join(name), 1, name, SMALL);
-    TheJournal::open_within(
+    Journal::open_within(
         &dir.join("journal"),
         STORES.iter().map(disk).collect::<Result<_, _>>()?,
         options,
@@ -230,6 +233,62 @@ fn every_power_cut_leaves_what_was_committed_while_checkpoints_grow_and_shrink()
         assert_eq!(lengths.max(), Some(longest as u64));
     }
     let events = std::mem::take(&mut watch().events);
+    println!("{} cuts", check_cuts(before, &events, &states, true));
+}
+
+/// Each value is logged, and later moved to its row, as in a replica. Most rows refer to the log.
+/// Others follow a rotation, and the first value waits until its file has been recycled.
+#[test]
+fn every_power_cut_leaves_the_values_that_records_refer_to() {
+    const VALUES: usize = 70;
+    let _turn = turn();
+    let dir = power::quick_dir();
+    init(dir.path());
+    let mut journal = open_within::<Arc<str>>(dir.path(), OPTIONS, None).unwrap();
+    journal.upgrade().allow_references();
+    let mut stores = [0, 1].map(|place| journal.load(place).unwrap().unwrap());
+    let paths = FILES.map(|name| dir.path().join(name));
+    let before = paths.iter().map(|path| fs::read(path).unwrap()).collect();
+    power::start_watching(&paths);
+    let mut states = vec![State { content: Content::default(), is_apart: false }];
+    let (mut rng, mut log) = (fastrand::Rng::with_seed(7), VecDeque::new());
+    let mark = |number: usize| format!("<value {number:2}>");
+    for number in 0..=VALUES {
+        let (place, slot) = (number % 2, Key(100 + number as u32));
+        if number < VALUES {
+            // The longest values make records that are written in pieces.
+            let length = if number % 10 == 5 { 20_000 } else { rng.usize(40..2500) };
+            let value = Arc::<str>::from(mark(number) + &"x".repeat(length));
+            stores[place].put(slot.clone(), Arc::clone(&value));
+            log.push_back((place, slot, value));
+        }
+        let (first, kept) = if number < VALUES { (1, rng.usize(1..5)) } else { (0, 0) };
+        for (place, slot, value) in log.drain(first..log.len().saturating_sub(kept).max(first)) {
+            stores[place].put(Key(slot.0 % 20), value);
+            stores[place].delete(&slot);
+        }
+        let content = stores.each_ref().map(|store| {
+            let rows = store.scan(Unbounded, Unbounded, usize::MAX).into_iter();
+            rows.map(|(key, row)| (key, row.to_string())).collect()
+        });
+        states.push(State { content, is_apart: false });
+        journal.commit(&mut stores.iter().cloned().enumerate().collect()).unwrap();
+        watch().events.push(Event::Returned(states.len() - 1));
+    }
+    drop((journal, stores));
+    let events = std::mem::take(&mut watch().events);
+
+    let (mut copies, mut recycled) = ([0; VALUES], 0);
+    for event in &events {
+        if let Event::Write { file: 0 | 1, at, bytes, .. } = event {
+            let text = String::from_utf8_lossy(bytes);
+            (0..VALUES).for_each(|number| copies[number] += text.matches(&mark(number)).count());
+            recycled += usize::from(*at == 0);
+        }
+    }
+    let once = copies.iter().filter(|copies| **copies == 1).count();
+    assert!(recycled > 2 && copies[0] == 2, "{recycled} files, and {copies:?}");
+    assert!((VALUES / 2..VALUES - 2).contains(&once), "{copies:?}");
     println!("{} cuts", check_cuts(before, &events, &states, true));
 }
 

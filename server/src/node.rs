@@ -638,10 +638,12 @@ fn start_tasks<P: Operate>(
     executor
 }
 
-/// Raises the stores' format once no node may go back to a release that lacks it.
+/// Raises each format on the disk once no node may go back to a release that lacks it.
 async fn upgrade_stores<P: Operate>(context: Arc<Context<P>>, upgrade: Upgrade) {
     context.level.reached(Level::packs_rows).await;
     upgrade.request();
+    context.level.reached(Level::journals_references).await;
+    upgrade.allow_references();
 }
 
 /// Continuously compares the replica's data with its peers'. Returns an error if another replica

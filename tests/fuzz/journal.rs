@@ -40,6 +40,9 @@ static FIXTURE: LazyLock<Fixture> = LazyLock::new(|| {
     let mut journal = open(stores::open(&scratch("store"), Check::Rows).unwrap());
     let mut store = journal.load(0).unwrap().unwrap();
     for number in 1..4 {
+        if number == 3 {
+            journal.upgrade().allow_references();
+        }
         store.put(Key(vec![number]), "value".into());
         store.delete(&Key(vec![number - 1]));
         journal.commit(&mut vec![(0, store.clone())]).unwrap();

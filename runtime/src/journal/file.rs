@@ -21,7 +21,7 @@
 //! Records bypass the page cache where possible (module `direct`).
 
 use std::fs::{File, OpenOptions, Permissions};
-use std::io;
+use std::io::{self, BufReader, Read, Seek};
 use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -31,6 +31,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
 use super::direct::Direct;
 use crate::disk::{DiskError, check_not_moved};
+use crate::store::Originals;
 
 /// Milliseconds that are added to each sync.
 static SYNC_DELAY: AtomicU64 = AtomicU64::new(0);
@@ -62,6 +63,10 @@ pub(super) struct JournalFile {
     /// Byte offset of the last record that was read from the file.
     last: usize,
     end: usize,
+    /// The bytes that its records refer to. They count as used, since they take memory like others.
+    pub omitted: usize,
+    /// The strings that later records may refer to.
+    pub originals: Originals,
 }
 
 /// The header in a journal file's first block.
@@ -167,7 +172,8 @@ impl JournalFile {
 
     fn of(file: File, path: &Path, header: Header) -> Self {
         let direct = Direct::open(&file, path, BLOCK);
-        JournalFile { file, direct, path: path.to_path_buf(), header, last: BLOCK, end: BLOCK }
+        let (path, originals) = (path.to_path_buf(), Originals::default());
+        JournalFile { file, direct, path, header, last: BLOCK, end: BLOCK, omitted: 0, originals }
     }
 
     /// Recycles the file by writing a new header, which invalidates all its records. Only then
@@ -180,7 +186,8 @@ impl JournalFile {
             // A file may be longer than its header says.
             let _ = self.file.set_len(header.size as u64);
         }
-        (self.header, self.end) = (header, BLOCK);
+        (self.header, self.end, self.omitted) = (header, BLOCK, 0);
+        self.originals = Originals::default();
         Ok(())
     }
 
@@ -228,17 +235,22 @@ impl JournalFile {
 
     /// Returns the bytes in use.
     pub fn used(&self) -> usize {
+        self.end + self.omitted
+    }
+
+    /// Returns the offset of the next record.
+    pub fn end(&self) -> usize {
         self.end
     }
 
     /// Returns the used fraction of the file.
     pub fn share(&self) -> f64 {
-        self.end as f64 / self.header.size as f64
+        self.used() as f64 / self.header.size as f64
     }
 
     /// Returns whether a record of this length can still be appended.
     pub fn fits(&self, length: usize) -> bool {
-        length <= self.header.size - self.end
+        self.used() + length <= self.header.size
     }
 
     /// Fills in the header of the record at `start` of `buffer`, appends the record, and syncs.
@@ -361,6 +373,17 @@ impl JournalFile {
         sum.update(&words.as_flattened()[8..RECORD_HEADER]);
         sum.update(&content);
         Ok((sum.digest() == expected).then_some(Record { number, content }))
+    }
+
+    /// Returns a function that fills a buffer from an offset. Nearby reads share a system call.
+    pub fn reader(&self) -> io::Result<impl FnMut(&mut [u8], usize) -> io::Result<()>> {
+        let (mut file, mut position) = (BufReader::new(&self.file), 0);
+        file.rewind()?;
+        Ok(move |buffer: &mut [u8], at: usize| {
+            file.seek_relative(at as i64 - position as i64)?;
+            position = at + buffer.len();
+            file.read_exact(buffer)
+        })
     }
 
     /// Writes the header and the last record again, and syncs them.

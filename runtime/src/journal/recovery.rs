@@ -11,7 +11,8 @@ use serde::de::DeserializeOwned;
 
 use super::checkpoint::InactiveFile;
 use super::file::{Header, JournalFile, RECORD_HEADER, Record};
-use super::{JournalOptions, PART_HEADER, StoreState};
+use super::part::{Found, omitted};
+use super::{JournalOptions, StoreState};
 use crate::disk::DiskError;
 use crate::filesystem::{overwrite_in_place, sync_dir_and_parent};
 use crate::store::{Identity, LmdbDisk, LmdbStore, NewestFile};
@@ -69,28 +70,41 @@ impl Generation {
         stores: &[LmdbDisk<K, V>],
     ) -> Result<Option<Self>, DiskError> {
         let path = file.path().to_path_buf();
-        let (mut first, mut last, mut names, mut parts) = (None, 0, Vec::new(), Vec::new());
+        let damaged = |number| DiskError::Damaged {
+            path: path.clone(),
+            what: format!("record {number} has a valid checksum but cannot be decoded"),
+        };
+        let (mut first, mut last, mut names, mut lacked) = (None, 0, Vec::new(), Vec::new());
+        let (mut referred, size) = (0_usize, file.header.size);
         file.records(|Record { number, content }| {
-            let damaged = || DiskError::Damaged {
-                path: path.clone(),
-                what: format!("record {number} has a valid checksum but cannot be decoded"),
-            };
             let mut at = 0;
             if *first.get_or_insert(number) == number {
-                names = read_names(&content, &mut at).ok_or_else(damaged)?;
+                names = read_names(&content, &mut at).ok_or_else(|| damaged(number))?;
             }
-            while at < content.len() {
-                let (index, length) = read_part(&content[at..]).ok_or_else(damaged)?;
-                at += PART_HEADER + length;
-                let identity = names.get(index).map(|named| named.identity);
+            let mut rest = &content[at..];
+            while !rest.is_empty() {
+                let part = Found::split_off(&mut rest).ok_or_else(|| damaged(number))?;
+                referred = referred.saturating_add(omitted(part.references()));
+                if referred > size {
+                    return Err(damaged(number));
+                }
+                let identity = names.get(part.store).map(|named| named.identity);
                 if stores.iter().any(|it| Some(it.identity()) == identity && contains(it) < number)
                 {
-                    parts.push((number, index, content[at - length..at].to_vec()));
+                    lacked.push((number, part.to_part()));
                 }
             }
             last = number;
             Ok(())
         })?;
+        file.omitted = referred;
+        let refused = |why| DiskError::io("read", &path, why);
+        let (mut read, mut parts) = (file.reader().map_err(refused)?, Vec::new());
+        for (number, part) in lacked {
+            let store = part.store;
+            let writes = part.resolve(file.end(), &mut read).map_err(refused)?;
+            parts.push((number, store, writes.ok_or_else(|| damaged(number))?));
+        }
         Ok(first.map(|first| Generation { first, last, names, parts }))
     }
 
@@ -117,14 +131,6 @@ fn read_names(content: &[u8], at: &mut usize) -> Option<Vec<StoreEntry>> {
     }
     *at += content.len() - rest.len();
     Some(names)
-}
-
-/// Parses a store index and the length of its writes, which must fit in `bytes`.
-fn read_part(bytes: &[u8]) -> Option<(usize, usize)> {
-    let (index, rest) = bytes.split_first_chunk()?;
-    let (length, rest) = rest.split_first_chunk()?;
-    let length = u32::from_le_bytes(*length) as usize;
-    (length <= rest.len()).then_some((u32::from_le_bytes(*index) as usize, length))
 }
 
 /// Creates an empty journal atomically. The caller must sync the parent directory.

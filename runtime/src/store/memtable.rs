@@ -34,6 +34,7 @@ use super::gaps::Gaps;
 use super::order::{Order, sort_prefix};
 use super::rows::{Direction, Written, layered, lock};
 use super::{MAX_KEY_LEN, Position};
+use crate::codec::LongString;
 
 /// Size in bytes at which a memtable is full, unless checkpoints have grown with the store.
 pub(super) const FULL: usize = 8 << 20;
@@ -75,6 +76,8 @@ struct Writes {
     /// End of the last complete write in `bytes`. More bytes follow only if encoding a row failed.
     end: usize,
     marks: Vec<WriteInfo>,
+    /// The long byte strings in the rows, in order.
+    strings: Vec<LongString>,
     /// The newest write of each key.
     newest: HashTable<Newest>,
     /// A bit for each write whose key was written again, by [`bit_of`] its offset. A scan looks up
@@ -154,6 +157,7 @@ impl Memtable {
         writes.full = full;
         if let Some(like) = like.map(Memtable::read) {
             writes.marks.reserve(like.marks.len());
+            writes.strings.reserve(like.strings.len());
             writes.newest.reserve(like.newest.len(), |_| 0);
         }
         let (has_waiting_writer, index, gaps) = Default::default();
@@ -247,6 +251,11 @@ impl Memtable {
         let writes = self.read();
         let (from, upto) = (writes.offset(self.count(from)), writes.offset(self.count(upto)));
         bytes.extend_from_slice(&writes.bytes[from..upto]);
+    }
+
+    /// Lends all encoded writes to `read`.
+    pub fn with_bytes<T>(&self, read: impl FnOnce(&[u8]) -> T) -> T {
+        read(&self.read().bytes)
     }
 
     /// Locks the memtable for a scan as of sequence number `upto`. Returns `None` if no key starts
@@ -443,11 +452,12 @@ impl Writer<'_> {
     pub fn put<E>(
         mut self,
         key: &[u8],
-        encode: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
+        encode: impl FnOnce(&mut Vec<u8>, &mut Vec<LongString>) -> Result<(), E>,
     ) -> Result<Position, E> {
         self.begin(key, 1);
-        let row = self.writes.bytes.len();
-        encode(&mut self.writes.bytes)?;
+        let Writes { bytes, strings, .. } = &mut *self.writes;
+        let row = bytes.len();
+        encode(bytes, strings)?;
         Ok(self.end(key, row))
     }
 
@@ -460,8 +470,9 @@ impl Writer<'_> {
 
     fn begin(&mut self, key: &[u8], kind: u8) {
         self.writes.reserve_space();
-        let Writes { bytes, end, .. } = &mut *self.writes;
+        let Writes { bytes, end, strings, .. } = &mut *self.writes;
         bytes.truncate(*end);
+        while strings.pop_if(|string| string.at as usize >= *end).is_some() {}
         bytes.extend_from_slice(&[0; HEAD]);
         // Keys are at most 511 bytes.
         bytes.extend_from_slice(&(key.len() as u16).to_le_bytes());
@@ -492,6 +503,17 @@ impl<'a> Frame<'a> {
         let row = (kind == 1).then_some(row);
         Some((Frame { key, row, row_crc: u32::from_le_bytes(*row_crc) }, rest))
     }
+}
+
+/// Returns whether these are whole frames, each with the right checksum.
+pub(crate) fn are_intact(mut frames: &[u8]) -> bool {
+    while let Some((frame, rest)) = Frame::split(frames) {
+        if crc32fast::hash(&frames[HEAD..frames.len() - rest.len()]) != frame.row_crc {
+            return false;
+        }
+        frames = rest;
+    }
+    frames.is_empty()
 }
 
 impl Index {
@@ -553,6 +575,22 @@ pub(super) struct Part<'a> {
 }
 
 impl Part<'_> {
+    /// Returns all encoded writes of the memtable.
+    pub fn table_bytes(&self) -> &[u8] {
+        &self.writes.bytes
+    }
+
+    /// Returns where this part's writes are among those.
+    pub fn range(&self) -> Range<usize> {
+        self.writes.offset(self.from)..self.writes.offset(self.to)
+    }
+
+    pub fn long_strings(&self) -> &[LongString] {
+        let (strings, Range { start, end }) = (&self.writes.strings, self.range());
+        let before = |offset| strings.partition_point(|string| (string.at as usize) < offset);
+        &strings[before(start)..before(end)]
+    }
+
     /// Returns the last write of each key, the newest first.
     pub fn newest(&self) -> impl Iterator<Item = Frame<'_>> {
         let mut is_older = vec![false; self.to - self.from];
@@ -607,16 +645,12 @@ impl Span {
         self.table.bytes(0, self.upto)
     }
 
-    /// Copies the encoded writes, `length` bytes at a time. Holds no lock between the pieces.
-    pub fn pieces(self, length: usize) -> impl Iterator<Item = Vec<u8>> {
-        let (start, end) = (self.table.bytes(0, self.from), self.held_bytes());
-        let piece = move |at: usize| self.table.read().bytes[at..end.min(at + length)].to_vec();
-        (start..end).step_by(length).map(piece)
+    pub fn table(&self) -> &Arc<Memtable> {
+        &self.table
     }
 
-    /// Appends the encoded writes to `bytes`.
-    pub fn copy(&self, bytes: &mut Vec<u8>) {
-        self.table.copy(self.from, self.upto, bytes);
+    pub fn into_table(self) -> Arc<Memtable> {
+        self.table
     }
 }
 
@@ -655,7 +689,7 @@ mod tests {
             let key = |number: usize| [fill, (number >> 8) as u8, number as u8];
             let rows = SMALL / 1000 + 50;
             for number in 0..rows {
-                let row = |to: &mut Vec<u8>| to.write_all(&[fill; 1000]);
+                let row = |to: &mut Vec<u8>, _: &mut _| to.write_all(&[fill; 1000]);
                 tip = table.writer(tip, || false).unwrap().put(&key(number), row).unwrap();
             }
             assert_eq!(table.read().bytes.capacity(), CAPACITY);
