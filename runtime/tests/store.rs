@@ -77,6 +77,40 @@ fn failure(f: impl FnOnce()) -> Failed {
     *payload.downcast().expect("the payload is a Failed")
 }
 
+/// A search for an absent key lets the cache answer for its neighbours. The tables here end inside
+/// leaves and at their edges, and deletes leave separators that are no keys.
+#[test]
+fn an_absent_key_hides_no_other() {
+    for seed in 0..20 {
+        let (mut rng, (dir, mut disk)) = (fastrand::Rng::with_seed(seed), fresh());
+        let tables = ('a'..='h').flat_map(|table| (0..60).map(move |n| format!("{table}{n:02}")));
+        let mut keys: Vec<_> = tables.map(Name).collect();
+        let (mut store, mut map) = (disk.store(), Map::default());
+        for keeps in [1, 3] {
+            for table in keys.chunks(60) {
+                let kept =
+                    if rng.u8(..keeps) == 0 { rng.usize(..30)..rng.usize(30..60) } else { 0..0 };
+                for (n, key) in table.iter().enumerate() {
+                    if kept.contains(&n) {
+                        store.put(key.clone(), "x".repeat(900));
+                        map.put(key.clone(), "x".repeat(900));
+                    } else {
+                        store.delete(key);
+                        map.delete(key);
+                    }
+                }
+            }
+            disk.commit(store.clone()).unwrap();
+        }
+        drop((store, disk));
+        let store = reopen(dir.path()).unwrap().store();
+        rng.shuffle(&mut keys);
+        for key in keys.iter().chain(&keys) {
+            assert_eq!(store.get(key), map.get(key), "{key:?} with seed {seed}");
+        }
+    }
+}
+
 /// Applies the same random writes to a disk store, a memory store and a map. Their snapshots and
 /// diverged clones are compared across commits and remaps.
 #[test]

@@ -17,6 +17,8 @@ const ENTRY_OVERHEAD: usize = 32;
 const MAX_CACHED_ROW: usize = 1024;
 /// A full cache is cleared after this many misses per cached row.
 const MISSES_PER_ROW: usize = 8;
+/// Maximum number of remembered gaps.
+const MAX_GAPS: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Cache {
@@ -24,6 +26,9 @@ pub(super) struct Cache {
     bytes: Vec<u8>,
     entries: HashTable<Entry>,
     misses: usize,
+    /// Bounds with different first bytes, between which there is no key. A command looks for a new
+    /// key in several tables, of which some are often empty.
+    gaps: Vec<[Box<[u8]>; 2]>,
 }
 
 struct Entry {
@@ -42,14 +47,24 @@ impl Entry {
 impl Cache {
     /// Looks up a key. Returns `None` on a miss, and `Some(None)` if the key is cached as absent.
     pub fn get(&self, (key, hash): (&[u8], u64)) -> Option<Option<&[u8]>> {
-        let entry = self.entries.find(hash, |entry| entry.key(&self.bytes) == key)?;
+        let Some(entry) = self.entries.find(hash, |entry| entry.key(&self.bytes) == key) else {
+            let is_in_gap = self.gaps.iter().any(|[below, above]| **below < *key && *key < **above);
+            return is_in_gap.then_some(None);
+        };
         let behind = &self.bytes[entry.at as usize + key.len()..];
         Some(entry.row.map(|length| &behind[..usize::from(length)]))
     }
 
+    /// Notes that there is no key between these two.
+    pub fn note_gap(&mut self, below: &[u8], above: &[u8]) {
+        if below.first() != above.first() && self.gaps.len() < MAX_GAPS {
+            self.gaps.push([below.into(), above.into()]);
+        }
+    }
+
     /// Counts a miss, and caches the row if there is space.
     pub fn missed(&mut self, (key, hashed): (&[u8], u64), row: Option<&[u8]>) {
-        let Cache { bytes, entries, misses } = self;
+        let Cache { bytes, entries, misses, .. } = self;
         *misses += 1;
         let length = row.map_or(0, <[u8]>::len);
         if *misses <= WARM_UP_MISSES || length > MAX_CACHED_ROW {
@@ -72,6 +87,16 @@ impl Cache {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_keys_inside_a_gap_between_tables_are_known_to_be_absent() {
+        let mut cache = Cache::default();
+        cache.note_gap(b"1a", b"1c");
+        cache.note_gap(b"1x", b"3b");
+        let keys = ["1b", "1x", "1xa", "2", "3a", "3b", "3c"].map(str::as_bytes);
+        let absent = keys.map(|key| cache.get((key, hash(key))) == Some(None));
+        assert_eq!(absent, [false, false, true, true, true, false, false]);
+    }
 
     #[test]
     fn it_is_bounded_and_comes_to_have_what_is_read_last() {

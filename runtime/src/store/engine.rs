@@ -400,7 +400,10 @@ impl Base {
         if let Some(row) = cache.as_ref().and_then(|cache| cache.get(hashed)) {
             return Ok(read(row));
         }
-        let row = commit.row(key).map_err(|fault| fault.to_string())?;
+        let absent = |below: &[u8], above: &[u8]| {
+            cache.iter_mut().for_each(|cache| cache.note_gap(below, above));
+        };
+        let row = commit.find(key, absent).map_err(|fault| fault.to_string())?;
         if let Some(cache) = &mut cache {
             cache.missed(hashed, row);
         }

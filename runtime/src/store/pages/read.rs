@@ -30,6 +30,7 @@ use super::{
     ROWS, TREE, Tree, bad_page, damaged, meta, metas, u16_at, u32_at, u64_at,
 };
 use crate::filesystem::read_ahead;
+use crate::store::MAX_KEY_LEN;
 use crate::store::rows::{Direction, Row, ScanMode, open};
 
 /// Maximum bytes of LMDB's free list to verify. Only the oldest part is verified, which LMDB uses
@@ -196,6 +197,16 @@ impl Commit {
     }
 
     pub fn row(&self, key: &[u8]) -> Result<Option<&[u8]>, Fault> {
+        self.find(key, |_, _| ())
+    }
+
+    /// Works like [`row`](Self::row). For an absent key, it passes `absent` two bounds between
+    /// which there is none.
+    pub fn find(
+        &self,
+        key: &[u8],
+        absent: impl FnOnce(&[u8], &[u8]),
+    ) -> Result<Option<&[u8]>, Fault> {
         let Some(known) = self.descend(key, |_, _, _| Ok(()))? else { return Ok(None) };
         let leaf = known.read(&self.map, LEAF)?;
         let (at, is_there) = leaf.search(key)?;
@@ -209,7 +220,10 @@ impl Commit {
                 self.open_row(&known, &leaf.node(beside)?)?;
             }
         }
-        self.verify_seek(key, &leaf, at).map(|()| None)
+        let [first, end] = self.verify_seek(key, &leaf, at)?;
+        let below = if at > 0 { leaf.node(at - 1)?.key } else { first };
+        absent(below, if at < leaf.count { leaf.node(at)?.key } else { end });
+        Ok(None)
     }
 
     /// Returns whether the pages from the root to a key's row are in memory.
@@ -239,11 +253,21 @@ impl Commit {
     }
 
     /// Verifies the branches above a leaf if the search for `key` has ended at the leaf's edge.
-    fn verify_seek(&self, key: &[u8], leaf: &Nodes<'_>, at: usize) -> Result<(), Fault> {
+    /// Only then does it return the separators between which all keys belong in that leaf.
+    fn verify_seek(&self, key: &[u8], leaf: &Nodes<'_>, at: usize) -> Result<[&[u8]; 2], Fault> {
+        let mut bounds: [&[u8]; 2] = [&[], &[u8::MAX; MAX_KEY_LEN + 1]];
         if at == 0 || at == leaf.count {
-            self.descend(key, |known, branch, _| known.verify(branch.bytes))?;
+            self.descend(key, |known, branch, at| {
+                known.verify(branch.bytes)?;
+                for (bound, at) in bounds.iter_mut().zip([at, at + 1]) {
+                    if (1..branch.count).contains(&at) {
+                        *bound = branch.node(at)?.key;
+                    }
+                }
+                Ok(())
+            })?;
         }
-        Ok(())
+        Ok(bounds)
     }
 
     /// Returns the rows of a range, up to the first error.
