@@ -254,12 +254,25 @@ impl DiskError {
 
 /// Fails if `path` no longer refers to `file`.
 pub(crate) fn check_not_moved(file: &File, path: &Path) -> Result<(), DiskError> {
-    let look = |why| DiskError::io("inspect", path, why);
-    let ours = inode::of(file).map_err(look)?;
-    match inode::at(path) {
-        Ok(there) if there == ours => Ok(()),
-        Err(why) if !is_absence(&why) => Err(look(why)),
-        _ => Err(DiskError::Gone { path: path.to_path_buf() }),
+    Inode::of(file, path)?.check_at(path)
+}
+
+/// The identity of an open file.
+#[derive(Clone, Copy)]
+pub(crate) struct Inode(inode::Numbers);
+
+impl Inode {
+    pub fn of(file: &File, path: &Path) -> Result<Self, DiskError> {
+        inode::of(file).map(Inode).map_err(|why| DiskError::io("inspect", path, why))
+    }
+
+    /// Fails if `path` no longer refers to this file.
+    pub fn check_at(self, path: &Path) -> Result<(), DiskError> {
+        match inode::at(path) {
+            Ok(there) if there == self.0 => Ok(()),
+            Err(why) if !is_absence(&why) => Err(DiskError::io("inspect", path, why)),
+            _ => Err(DiskError::Gone { path: path.to_path_buf() }),
+        }
     }
 }
 
@@ -278,15 +291,17 @@ mod inode {
     use std::io;
     use std::path::Path;
 
-    pub fn of(file: &File) -> io::Result<(u32, u32, u64)> {
+    pub type Numbers = (u32, u32, u64);
+
+    pub fn of(file: &File) -> io::Result<Numbers> {
         Ok(numbers(statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::INO)?))
     }
 
-    pub fn at(path: &Path) -> io::Result<(u32, u32, u64)> {
+    pub fn at(path: &Path) -> io::Result<Numbers> {
         Ok(numbers(statx(CWD, path, AtFlags::empty(), StatxFlags::INO)?))
     }
 
-    fn numbers(found: Statx) -> (u32, u32, u64) {
+    fn numbers(found: Statx) -> Numbers {
         (found.stx_dev_major, found.stx_dev_minor, found.stx_ino)
     }
 }
@@ -298,15 +313,17 @@ mod inode {
     use std::os::unix::fs::MetadataExt;
     use std::path::Path;
 
-    pub fn of(file: &File) -> io::Result<(u64, u64)> {
+    pub type Numbers = (u64, u64);
+
+    pub fn of(file: &File) -> io::Result<Numbers> {
         file.metadata().map(numbers)
     }
 
-    pub fn at(path: &Path) -> io::Result<(u64, u64)> {
+    pub fn at(path: &Path) -> io::Result<Numbers> {
         metadata(path).map(numbers)
     }
 
-    fn numbers(found: Metadata) -> (u64, u64) {
+    fn numbers(found: Metadata) -> Numbers {
         (found.dev(), found.ino())
     }
 }

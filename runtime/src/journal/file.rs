@@ -30,7 +30,7 @@ use std::time::Duration;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
 use super::direct::Direct;
-use crate::disk::{DiskError, check_not_moved};
+use crate::disk::{DiskError, Inode};
 use crate::store::Originals;
 
 /// Milliseconds that are added to each sync.
@@ -56,6 +56,7 @@ const MAX_RECORDS: u64 = 1 << 20;
 /// An open journal file with its append offset.
 pub(super) struct JournalFile {
     file: File,
+    inode: Inode,
     /// A second descriptor with `O_DIRECT` for writing records, if supported.
     direct: Option<Direct>,
     path: PathBuf,
@@ -137,7 +138,7 @@ impl JournalFile {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create_new(true).mode(FILE_MODE);
         let file = options.open(path).map_err(refused)?;
-        let mut made = JournalFile::of(file, path, header);
+        let mut made = JournalFile::of(file, path, header)?;
         made.fill(0, header.size).map_err(refused)?;
         made.begin(header)?;
         Ok(made)
@@ -167,13 +168,14 @@ impl JournalFile {
             let what = format!("it was truncated: it had {} bytes, and has {length}", header.size);
             return Err(damaged(what));
         }
-        Ok(JournalFile::of(file, path, header))
+        JournalFile::of(file, path, header)
     }
 
-    fn of(file: File, path: &Path, header: Header) -> Self {
-        let direct = Direct::open(&file, path, BLOCK);
+    fn of(file: File, path: &Path, header: Header) -> Result<Self, DiskError> {
+        let (inode, direct) = (Inode::of(&file, path)?, Direct::open(&file, path, BLOCK));
         let (path, originals) = (path.to_path_buf(), Originals::default());
-        JournalFile { file, direct, path, header, last: BLOCK, end: BLOCK, omitted: 0, originals }
+        let (last, end, omitted) = (BLOCK, BLOCK, 0);
+        Ok(JournalFile { file, inode, direct, path, header, last, end, omitted, originals })
     }
 
     /// Recycles the file by writing a new header, which invalidates all its records. Only then
@@ -322,7 +324,7 @@ impl JournalFile {
 
     /// Fails if the file has been removed or replaced since it was opened.
     pub fn check_not_moved(&self) -> Result<(), DiskError> {
-        check_not_moved(&self.file, &self.path)
+        self.inode.check_at(&self.path)
     }
 
     /// Passes `each` the records one at a time, and moves the append offset past them.
