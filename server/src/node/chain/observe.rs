@@ -1,5 +1,6 @@
 //! Observes a chain's actors, and keeps their status.
 
+mod changes;
 mod expired;
 mod import;
 mod monitor;
@@ -86,6 +87,7 @@ pub(crate) struct ObserverState {
     learning: Option<Learning>,
     /// The commit index from which the learner resumed.
     from: Option<u64>,
+    changes: changes::Changes,
     /// The chain's count of expired keys, as last read.
     expired: expired::Count,
     /// Logs when the coordinator starts or stops suspecting a node.
@@ -212,10 +214,14 @@ impl Observe for ChainProtocol {
             ChainState::Replica(replica) => {
                 let has_diverged = replica.has_diverged();
                 let learning = learning(replica.transfer.as_ref()).filter(|_| !has_diverged);
-                let expired = notes.expired.observe(replica, learning.is_none() && !has_diverged);
+                let is_whole = learning.is_none() && !has_diverged;
+                let is_stale = notes.changes.observe(replica.committed, is_whole, step.out);
+                let expired = if is_stale { notes.expired.observe(replica, is_whole) } else { 0 };
                 actor.update(|status| {
                     status.expired += expired;
-                    if status.committed != replica.committed || notes.learning != learning {
+                    if is_stale && status.committed != replica.committed
+                        || notes.learning != learning
+                    {
                         status.import = import::read(replica);
                     }
                     status.committed = replica.committed;

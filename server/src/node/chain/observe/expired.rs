@@ -7,9 +7,9 @@ use chainring_model::chain::{Key, ReplicaState, Row};
 use chainring_model::kv::{self, Table};
 use chainring_model::store::Store;
 
-/// The commit index at which the expired-keys counter was last read, and the counter's value.
+/// The counter's value when it was last read.
 #[derive(Debug, Default)]
-pub(super) struct Count(Option<(u64, u64)>);
+pub(super) struct Count(Option<u64>);
 
 impl Count {
     /// Returns how many keys have expired since the last call. Nothing is counted while the replica
@@ -20,7 +20,7 @@ impl Count {
         is_whole: bool,
     ) -> u64 {
         self.0.take_if(|_| !is_whole);
-        if !is_whole || self.0.is_some_and(|(committed, _)| committed == replica.committed) {
+        if !is_whole {
             return 0;
         }
         let count =
@@ -28,7 +28,6 @@ impl Count {
                 Some(Row::Data { value, .. }) => value[..].try_into().map_or(0, u64::from_be_bytes),
                 _ => 0,
             };
-        let before = self.0.replace((replica.committed, count));
-        before.map_or(0, |(_, before)| count.saturating_sub(before))
+        self.0.replace(count).map_or(0, |before| count.saturating_sub(before))
     }
 }
