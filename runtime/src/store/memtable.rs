@@ -4,7 +4,7 @@
 //! prefix of it remains readable as a snapshot. A write costs a copy of its bytes and an index
 //! entry.
 //!
-//! A write is encoded as a *frame*, which the journal stores unchanged:
+//! A write is encoded as a *frame*, which the journal stores too (module `excerpt`):
 //!
 //! | bytes | meaning |
 //! |---|---|
