@@ -112,6 +112,34 @@ fn all_types_and_deadlines_of_several_chains_are_restored_into_a_running_cluster
 }
 
 #[test]
+fn one_chain_is_backed_up_while_the_other_is_down() {
+    for (down, saved) in [(1, 2), (2, 1)] {
+        let mut cluster = Cluster::made(&["--nodes", "2", "--chains", "2"]);
+        let mut connection = cluster.connect(0);
+        (0..20).for_each(|number| drop(ask(&mut connection, &format!("SET key:{number} v"))));
+        let keys = |chain| cluster.status(chain)["nodes"][0]["replica"]["keys"].as_u64();
+        eventually("both count their keys", || {
+            keys(1).zip(keys(2)).is_some_and(|(a, b)| a + b == 20)
+        });
+        let keys = keys(saved).unwrap();
+        cluster.kill(down - 1);
+        let dir = cluster.dir.path();
+
+        let refusal = run_in(dir, "backup --dir . file").unwrap_err();
+        assert!(refusal.contains("--chain NUMBER"), "{refusal}");
+        let refusal = run_in(dir, "backup --dir . file --chain 3").unwrap_err();
+        assert!(refusal.contains("there is no chain 3"), "{refusal}");
+        let refusal = run_in(dir, "force-remove --dir . --all").unwrap_err();
+        assert!(refusal.contains(&format!("no coordinator of chain {down} answers")), "{refusal}");
+
+        run_in(dir, &format!("backup --dir . file --chain {saved}")).unwrap();
+        let said = run_in(dir, "restore file --dir new --nodes 1 --resp-port 0").unwrap();
+        assert!(said.contains(&format!("Restored {keys} keys")), "{said}");
+        assert!(said.contains(&format!("keys of chain {down} are not in this backup")), "{said}");
+    }
+}
+
+#[test]
 fn a_backup_that_is_cut_short_or_changed_is_refused_and_nothing_is_written() {
     let cluster = Cluster::start(1);
     let (dir, mut client) = (cluster.dir.path(), Client::of(&cluster, 0));

@@ -47,6 +47,9 @@ pub struct Manifest {
     pub keys: u64,
     /// The setting `notify-keyspace-events`.
     pub notifications: String,
+    /// The cluster's chains that `--chain` has left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<u32>,
 }
 
 /// As of when a backup has a chain.
@@ -68,6 +71,9 @@ impl Manifest {
         let mut lines = format!("{} of cluster {}.", count(self.keys, "key", "keys"), self.cluster);
         for Moment { chain, index, at } in &self.chains {
             lines += &format!("\nChain {chain} is as of log index {index}, at {}.", time(*at));
+        }
+        for chain in &self.left_out {
+            lines += &format!("\nThe keys of chain {chain} are not in this backup.");
         }
         if self.chains.len() > 1 {
             lines += "\nEach chain is of one moment, but the chains are of different ones.";

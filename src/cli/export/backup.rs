@@ -26,6 +26,10 @@ pub struct BackupArgs {
     /// cluster file that can give a snapshot]
     #[arg(long, value_name = "ID")]
     node: Option<u32>,
+    /// Back up only the keys of this chain, for example while another is down. It can be repeated.
+    /// [default: all chains]
+    #[arg(long, value_name = "NUMBER")]
+    chain: Vec<u32>,
 }
 
 /// For how long the members of a chain are asked again, as they may be changing their view.
@@ -35,6 +39,7 @@ const RETRYING: Duration = Duration::from_secs(10);
 pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
     let cluster = args.cluster.read()?;
     let chosen = args.node.map(|id| cluster.node(id)).transpose().map_err(|it| it.to_string())?;
+    let left_out = left_out(&cluster, &args.chain)?;
     let mut file = output::File::with(&args.file, Access::PrivateAndNew)?;
     let mut export = Export::new(Packer::new(&mut file));
     let mut manifest = Manifest { cluster: cluster.cluster, began: time(), ..Manifest::default() };
@@ -46,26 +51,40 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
         request().exec(&mut connection).map_err(|error| explain(&error))?;
         export.databases(&mut connection, None).map_err(|it| it.explain(explain))?;
     } else {
-        for chain in cluster.chains() {
+        for chain in cluster.chains().filter(|chain| !left_out.contains(chain)) {
             let is_meant = |node: &&NodeConfig| {
                 chosen.is_none_or(|chosen| chosen.chain != chain || chosen.id == node.id)
             };
             let nodes: Vec<_> = cluster.nodes_of(chain).filter(is_meant).collect();
-            let (mut connection, index) = begin(&cluster, chain, &nodes)?;
+            let has_several = cluster.chains().count() > 1;
+            let advice = if has_several { "\n`--chain NUMBER` backs up another chain" } else { "" };
+            let (mut connection, index) =
+                begin(&cluster, chain, &nodes).map_err(|why| why + advice)?;
             manifest.chains.push(Moment { chain, index, at: time() });
-            if manifest.chains.len() == 1 {
-                let has_several = cluster.chains().count() > 1;
+            if Some(chain) == cluster.chains().next() {
                 manifest.notifications = notifications(&mut connection, has_several)?;
             }
             copy(&mut connection, &mut export.to, None).map_err(|it| it.explain(explain))?;
         }
     }
-    (manifest.ended, manifest.keys) = (time(), export.to.keys());
+    (manifest.ended, manifest.keys, manifest.left_out) = (time(), export.to.keys(), left_out);
     let packed = export.into_writer().finish().and_then(|packer| packer.finish(&manifest));
     packed.map_err(|error| error.to_string())?;
     file.finish()?;
     say!("{} has {}", args.file.display(), manifest.describe());
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the chains that are not among the `chosen` ones, if any are chosen.
+fn left_out(cluster: &Cluster, chosen: &[u32]) -> Result<Vec<u32>, String> {
+    if cluster.protocol == Protocol::Ring && !chosen.is_empty() {
+        return Err("a ring has no chains: leave out --chain".to_string());
+    }
+    let all = Vec::from_iter(cluster.chains());
+    if let Some(unknown) = chosen.iter().find(|chain| !all.contains(chain)) {
+        return Err(format!("there is no chain {unknown}; the cluster has {}", all.len()));
+    }
+    Ok(all.into_iter().filter(|chain| !chosen.is_empty() && !chosen.contains(chain)).collect())
 }
 
 /// Has one of these nodes take a snapshot. Returns the connection to it, and the log index.

@@ -127,6 +127,15 @@ fn all(report: &Report) -> Result<Vec<Lost>, String> {
         }
     }
     if found.is_empty() {
+        let is_silent = |chain: &&Chain| !chain.coordinators.iter().any(|it| it.reachable);
+        let has_coordinators = |chain: &&Chain| !chain.coordinators.is_empty();
+        if let Some(chain) = report.chains.iter().filter(has_coordinators).find(is_silent) {
+            let (chain, advice) = (chain.chain, if_they_are_lost());
+            return Err(format!(
+                "nothing was removed: no coordinator of chain {chain} answers, and a majority must. \
+                 {advice}"
+            ));
+        }
         return Err(
             "nothing to remove: every member answers, or is heard by a coordinator".to_string()
         );
