@@ -215,9 +215,10 @@ fn an_operator_gives_up_who_is_gone() {
     let reformed = reformed.expect("a view of the survivors");
     assert_eq!((reformed.lost.clone(), reformed.new.members()), (ids([1, 2]), ids([0])));
     assert!(reformed.is_quorum(0, |id| id == Id::from(0)) && !reformed.is_stable());
-    let done = next(&reformed, [gone([1, 2])]).expect("nobody has to fetch");
+    let fetched = || (0, Report::Stabilized { epoch: 2 });
+    let done = next(&reformed, [gone([1, 2]), fetched()]).expect("the survivor has reported");
     assert_eq!(done, View::stable(3, ring([0])));
-    let joins = next(&reformed, [gone([1, 2]), (4, Report::Join)]);
+    let joins = next(&reformed, [gone([1, 2]), fetched(), (4, Report::Join)]);
     assert_eq!(joins, Some(done), "newcomers wait");
     let (operator, stale) = reform(0, ids([1, 2]));
     assert!(!view.heeds(Id::from(operator), &stale));
