@@ -380,11 +380,12 @@ fn a_node_can_be_ended_while_it_opens_its_stores() {
     for signal in [Signal::TERM, Signal::INT] {
         let mut node = start(&mut cluster.command(0), &cluster.log_file(0));
         let status = format!("/proc/{}/status", node.0.id());
-        eventually("it hears the signal", || {
+        // A handler shows there a moment before it works, so wait for the one that is set up last.
+        eventually("it hears signals", || {
             let status = std::fs::read_to_string(&status).unwrap();
             let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
             let caught = u64::from_str_radix(caught.trim(), 16).unwrap();
-            (caught >> (signal.as_raw() - 1)) & 1 == 1
+            [signal, Signal::HUP].iter().all(|it| (caught >> (it.as_raw() - 1)) & 1 == 1)
         });
         node.signal(signal);
         eventually("it ends", || node.0.try_wait().unwrap().is_some());
