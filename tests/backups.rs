@@ -129,6 +129,8 @@ fn one_chain_is_backed_up_while_the_other_is_down() {
         assert!(refusal.contains("--chain NUMBER"), "{refusal}");
         let refusal = run_in(dir, "backup --dir . file --chain 3").unwrap_err();
         assert!(refusal.contains("there is no chain 3"), "{refusal}");
+        let other = format!("backup --dir . file --chain {saved} --node {down}");
+        assert!(run_in(dir, &other).unwrap_err().contains("which --chain leaves out"));
         let refusal = run_in(dir, "force-remove --dir . --all").unwrap_err();
         assert!(refusal.contains(&format!("no coordinator of chain {down} answers")), "{refusal}");
 

@@ -146,8 +146,10 @@ fn a_run_with_a_kill_in_it_replays_and_a_forged_one_does_not(protocol: Protocol)
     let refinement = &report["refinement"];
     let [mapped, stuttering, unchecked] =
         ["mapped", "stuttering", "unchecked"].map(|it| refinement[it].as_u64().unwrap());
-    assert!(mapped >= 600 && report["steps"] == mapped + stuttering + unchecked, "{said}");
-    assert!(protocol == Protocol::Ring || unchecked == 0, "{said}");
+    let (steps, calls) = (report["steps"].as_u64().unwrap(), mapped + stuttering + unchecked);
+    assert!(mapped >= 600 && steps <= calls, "{said}");
+    // A ring's replica answers the reads of several keys in one step.
+    assert!(protocol == Protocol::Ring || (steps, unchecked) == (calls, 0), "{said}");
 
     // The controls. A trace that ends early is what a killed node leaves, but then others have
     // received what this node seems not to have sent. A flipped bit is damage.

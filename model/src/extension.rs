@@ -12,6 +12,10 @@
 //! This module is not part of the released API. Match on `Extension` without a wildcard, so that
 //! the compiler finds each place that must handle a new message.
 
+mod grouping;
+
+pub use grouping::Grouping;
+
 use crate::chain;
 use crate::ring::group::{ReadKeys, Votes};
 use serde::de::value::EnumAccessDeserializer;

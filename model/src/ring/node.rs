@@ -293,7 +293,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 
     /// Answers the reads of a group. In another epoch it votes on no key, and the reads of single
     /// keys then spread the newer view.
-    pub(super) fn on_read_keys(
+    pub(crate) fn on_read_keys(
         &self,
         id: Id,
         state: &NodeState<S>,

@@ -5,9 +5,9 @@
 //! node 0 and the client, and choose a third value at other nodes.
 
 use super::{System, steps};
-use chainring_model::extension::{Extension, Packet};
+use chainring_model::extension::{Extension, Grouping, Packet};
 use chainring_model::kv::{Key, OpId, Value};
-use chainring_model::ring::group::{GroupRead, Grouping, ReadKeys, Rule, Verdict, Votes};
+use chainring_model::ring::group::{GroupRead, ReadKeys, Rule, Verdict, Votes};
 use chainring_model::ring::msg::{Accept, Copies};
 use chainring_model::ring::{self, Ballot, Content, Copied, Msg, Node, RECENT, Register, Ring};
 use chainring_model::ring::{RingActor, RingState, Timeouts, View};

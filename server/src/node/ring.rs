@@ -3,11 +3,9 @@
 mod machine;
 mod observe;
 mod operate;
-mod replay;
 mod traffic;
 
 pub(crate) use machine::named;
-pub(crate) use replay::ByKey;
 
 use crate::config::{Cluster, NodeConfig};
 use crate::node::protocol::followers;
@@ -17,10 +15,9 @@ use chainring_model::busy;
 use chainring_model::chain::Reads;
 use chainring_model::coordinator::{self, Coordinator};
 use chainring_model::encoding::{Route, print_decoded};
-use chainring_model::extension::{Extension, Packet};
+use chainring_model::extension::{Extension, Grouping, Packet};
 use chainring_model::kv::{self, Op, OpId};
 use chainring_model::membership::{self, Member};
-use chainring_model::ring::group::Grouping;
 use chainring_model::ring::listing::Page;
 use chainring_model::ring::msg::{Invoke, Opened, Return, Scanned};
 use chainring_model::ring::{

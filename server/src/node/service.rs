@@ -56,7 +56,7 @@ impl<P: Operate> Service for NodeService<P> {
     }
 
     fn is_cut_off(&self) -> bool {
-        self.0.reach().is_cut_off
+        self.0.reach().minority.is_some()
     }
 
     fn full(&self, key: &Key) -> Option<String> {
@@ -102,8 +102,8 @@ impl<P: Operate> Service for NodeService<P> {
         }
         let mut there: BTreeSet<_> = newest.values().flat_map(|view| view.members()).collect();
         // The suspicions of a node that is cut off are ignored: it suspects the healthy majority.
-        let reach = self.0.reach().clone();
-        if !reach.is_cut_off {
+        let minority = self.0.reach().minority.clone();
+        if minority.is_none() {
             for replica in P::gone(&self.0) {
                 there.remove(&replica);
             }
@@ -112,7 +112,7 @@ impl<P: Operate> Service for NodeService<P> {
         self.0.with_roster(|cluster| {
             let others = cluster.nodes.iter().filter(|node| node.id != own);
             let gone = others.filter(|node| !there.contains(&node.replica()));
-            gone.map(|node| node.id).chain(reach.unfit).collect()
+            gone.map(|node| node.id).chain(minority.into_iter().flatten()).collect()
         })
     }
 

@@ -6,10 +6,13 @@
 //!
 //! Gateways' clients are not traced. A replay checks the calls that the gateways received.
 
+mod by_key;
+
 use crate::config::{self, Cluster};
 use crate::node::chain::ChainProtocol;
 use crate::node::protocol::{Has, Trace};
-use crate::node::ring::{ByKey, RingProtocol};
+use crate::node::ring::RingProtocol;
+use by_key::ByKey;
 use chainring_model::chain::{self, ChainActor};
 use chainring_model::ring::{self, RingActor};
 use chainring_runtime::store::LmdbStore;

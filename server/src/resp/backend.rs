@@ -48,6 +48,11 @@ pub(crate) trait Backend: Send + Sync {
         false
     }
 
+    /// Returns the nodes of the chains that have no majority in contact with this node.
+    fn out_of_contact(&self) -> std::collections::BTreeSet<u32> {
+        Default::default()
+    }
+
     /// Returns the chain of the local replica.
     fn own_chain(&self) -> usize {
         0

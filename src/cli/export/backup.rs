@@ -40,6 +40,10 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
     let cluster = args.cluster.read()?;
     let chosen = args.node.map(|id| cluster.node(id)).transpose().map_err(|it| it.to_string())?;
     let left_out = left_out(&cluster, &args.chain)?;
+    if let Some(node) = chosen.filter(|node| left_out.contains(&node.chain)) {
+        let (id, chain) = (node.id, node.chain);
+        return Err(format!("node {id} is in chain {chain}, which --chain leaves out"));
+    }
     let mut file = output::File::with(&args.file, Access::PrivateAndNew)?;
     let mut export = Export::new(Packer::new(&mut file));
     let mut manifest = Manifest { cluster: cluster.cluster, began: time(), ..Manifest::default() };

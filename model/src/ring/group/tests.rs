@@ -104,19 +104,3 @@ fn a_mutant_lacks_its_own_rule_only() {
     let rules = Rules(Some(Rule::Majority));
     assert!(!rules.keeps(Rule::Majority) && rules.keeps(Rule::OneBallot));
 }
-
-#[test]
-fn the_wrapped_actor_keeps_its_timers() {
-    let mut store = MapStore::default();
-    Node::init(&mut store, View::stable(1, ring(1)));
-    let actor = Grouping(RingActor::Node(Node::new(16, Timeouts::default())));
-    assert!(actor.waits_for_company(&Timer::Follow) && !actor.waits_for_company(&Timer::Sweep));
-    let mut out = Out::new();
-    let state = actor.on_start(0.into(), &Some(store), &mut out);
-    actor.on_timeout(0.into(), &mut Cow::Owned(state), &Timer::Sweep, &mut out);
-    let timers = out.iter().map(|command| match command {
-        Command::SetTimer(timer, _) => Some(*timer),
-        _ => None,
-    });
-    assert!(timers.eq([Timer::Sweep, Timer::Repair, Timer::Sweep].map(Some)));
-}

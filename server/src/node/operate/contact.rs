@@ -32,13 +32,13 @@ pub(super) const CUT_OFF: &str = "it cannot reach a majority of the nodes, and s
     elsewhere. If the others are running, check the network (UDP)";
 
 /// What the probes have found.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(crate) struct Reach {
-    pub is_cut_off: bool,
-    /// The nodes that cannot serve clients, whatever the views say. If this node is cut off, they
-    /// are those on its side of the partition. Otherwise they are those of the other chains with
-    /// which it has no contact, since such a chain cannot remove its dead members.
-    pub unfit: BTreeSet<u32>,
+    /// The nodes on this node's side of a partition: `None` unless it is cut off.
+    pub minority: Option<BTreeSet<u32>>,
+    /// The nodes of the chains that have no majority in contact with this node, if another has one.
+    /// Such a chain cannot remove its dead members, so its view says nothing.
+    pub out_of_contact: BTreeSet<u32>,
 }
 
 impl<P: Operate> Context<P> {
@@ -59,8 +59,8 @@ pub(crate) async fn watch_contact<P: Operate>(node: Arc<Context<P>>) {
     loop {
         tick.tick().await;
         let reach = contact.round(&node, rounds);
-        let is_cut_off = reach.is_cut_off;
-        let was_cut_off = std::mem::replace(&mut *node.reach(), reach).is_cut_off;
+        let is_cut_off = reach.minority.is_some();
+        let was_cut_off = std::mem::replace(&mut *node.reach(), reach).minority.is_some();
         if is_cut_off && !was_cut_off {
             warn!(
                 "no majority of the nodes has answered for {} s: this node closes its clients' \
@@ -131,7 +131,7 @@ impl Contact {
                 if is_in_contact {
                     in_contact.extend(cluster.nodes_of(chain).map(|other| other.id));
                     in_contact.extend((chain == node.node.chain).then_some(node.node.id));
-                } else if chain != node.node.chain && self.round > rounds {
+                } else if self.round > rounds {
                     silent.extend(cluster.nodes_of(chain).map(|other| other.id));
                 }
                 asked
@@ -140,13 +140,14 @@ impl Contact {
                 client.send(actor, probe);
             }
         }
+        let out_of_contact = if in_contact.is_empty() { BTreeSet::new() } else { silent };
         // `written` starts at 0, so a newly started node also gets a grace period of `rounds`.
         if in_contact.contains(&node.node.id) || self.round - self.written <= rounds {
-            return Reach { is_cut_off: false, unfit: silent };
+            return Reach { minority: None, out_of_contact };
         }
         let others = self.answered.keys().copied().filter(|other| !in_contact.contains(other));
-        let unfit = others.filter(|other| self.reaches(*other, rounds)).collect();
-        Reach { is_cut_off: true, unfit }
+        let minority = Some(others.filter(|other| self.reaches(*other, rounds)).collect());
+        Reach { minority, out_of_contact }
     }
 
     fn reaches(&self, node: u32, rounds: u64) -> bool {

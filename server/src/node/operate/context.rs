@@ -65,7 +65,7 @@ impl<P: Operate> Context<P> {
         let mut chainring = vec![
             line("protocol", P::NAME.to_string()),
             line("node", self.node.id.to_string()),
-            line("ready", yes_or_no(!self.reach().is_cut_off).to_string()),
+            line("ready", yes_or_no(self.reach().minority.is_none()).to_string()),
             line("operations_under_way", under_way.to_string()),
             line("long_step_ms", self.activity.step.age(BootClock.now()).as_millis().to_string()),
             line("log_lines_lost", tell::lost().to_string()),

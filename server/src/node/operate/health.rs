@@ -21,7 +21,7 @@ impl<P: Operate> Context<P> {
             ..NodeHealth::default()
         };
         self.access.report(&mut health);
-        health.problems.extend(self.reach().is_cut_off.then(|| CUT_OFF.to_string()));
+        health.problems.extend(self.reach().minority.is_some().then(|| CUT_OFF.to_string()));
         self.members.report(&mut health);
         self.level.report(&mut health);
         self.clocks.report(&mut health);

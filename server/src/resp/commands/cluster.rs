@@ -120,7 +120,9 @@ struct Nodes {
 
 impl Nodes {
     fn of(call: &Call<'_>) -> Self {
-        let mut nodes = Nodes::live(own(call), others(call), &call.service.gone());
+        let mut gone = call.service.gone();
+        gone.extend(call.shared.mode.chains().iter().flat_map(|it| it.node().out_of_contact()));
+        let mut nodes = Nodes::live(own(call), others(call), &gone);
         if call.service.is_cut_off() {
             nodes.is_cut_off = true;
             nodes.all.retain(|node| *node != nodes.own);

@@ -124,6 +124,10 @@ impl Backend for Node {
         self.context.placement()
     }
 
+    fn out_of_contact(&self) -> std::collections::BTreeSet<u32> {
+        self.context.reach().out_of_contact.clone()
+    }
+
     fn level(&self) -> Level {
         self.context.level.in_use()
     }

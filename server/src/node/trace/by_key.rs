@@ -1,10 +1,11 @@
 //! Shows a replay's watcher the steps of the released actors, which know no groups.
 
+use super::RingNode;
 use crate::node::protocol::{Has, StoreOf};
 use crate::node::ring::RingProtocol;
-use crate::node::trace::RingNode;
-use chainring_model::extension::{Extension, Packet};
-use chainring_model::ring::group::{Grouping, KeyVote, ReadKeys, Votes};
+use chainring_model::extension::{Extension, Grouping, Packet};
+use chainring_model::ring::encoding::Message;
+use chainring_model::ring::group::{KeyVote, ReadKeys};
 use chainring_model::ring::msg::{Read, Vote};
 use chainring_model::ring::place::position;
 use chainring_model::ring::{Msg, RingState};
@@ -15,8 +16,9 @@ use stateright::actor::{Command, Id};
 type Actor = Grouping<StoreOf<RingProtocol>, Has>;
 type State = RingState<StoreOf<RingProtocol>>;
 
-/// Wraps a watcher, which sees a replica's answer to a group as one read for each key.
-pub(crate) struct ByKey<'a>(pub &'a mut dyn Watcher<RingNode>);
+/// Wraps a watcher, which sees a replica's answer to a group as one read for each key. An
+/// extension without a vote is shown as a message that has no effect.
+pub(super) struct ByKey<'a>(pub &'a mut dyn Watcher<RingNode>);
 
 impl Watcher<Actor> for ByKey<'_> {
     fn starts(&mut self, process: u32, id: Id, actor: &Actor) {
@@ -28,29 +30,35 @@ impl Watcher<Actor> for ByKey<'_> {
         let mut show = |event: Event<RingNode>, out: &[CommandOf<RingNode>]| {
             self.0.sees(&Step { id, now, event: &event, state, out }, before);
         };
-        let event = match (step.event.clone(), step.out) {
-            (Event::Start { storage }, _) => Event::Start { storage },
-            (Event::Timeout { timer }, _) => Event::Timeout { timer },
-            (Event::Deliver { src, msg: Packet::Released(msg) }, _) => Event::Deliver { src, msg },
-            (
-                Event::Deliver { src, msg: Packet::Extension(Extension::ReadKeys(read)) },
-                [Command::Send(dst, Packet::Extension(Extension::Votes(votes)))],
-            ) => {
-                for (read, vote) in single_reads(read, votes, state) {
+        let event = match step.event.clone() {
+            Event::Start { storage } => Event::Start { storage },
+            Event::Timeout { timer } => Event::Timeout { timer },
+            Event::Random { random } => Event::Random { random },
+            Event::Deliver { src, msg: Packet::Released(msg) } => Event::Deliver { src, msg },
+            Event::Deliver { src, msg: Packet::Extension(msg) } => {
+                let reads = single_reads(msg, step.out, state);
+                if reads.is_empty() {
+                    show(Event::Deliver { src, msg: Message::Wake.encode() }, &[]);
+                }
+                for (read, vote) in reads {
                     let event = Event::Deliver { src, msg: Msg::Read(read) };
-                    show(event, &[Command::Send(*dst, Msg::Vote(vote))]);
+                    show(event, &[Command::Send(src, Msg::Vote(vote))]);
                 }
                 return;
             }
-            (Event::Deliver { .. } | Event::Random { .. }, _) => return,
         };
         show(event, &Vec::from_iter(step.out.iter().filter_map(released)));
     }
 }
 
 /// Lists the reads that a group's votes stand for. A value that was not wanted comes from `state`.
-fn single_reads(read: ReadKeys, answer: &Votes, state: &State) -> Vec<(Read, Vote)> {
-    let (ReadKeys { epoch, id, keys }, RingState::Node(node)) = (read, state) else {
+fn single_reads(msg: Extension, out: &[CommandOf<Actor>], state: &State) -> Vec<(Read, Vote)> {
+    let (
+        Extension::ReadKeys(ReadKeys { epoch, id, keys }),
+        [Command::Send(_, Packet::Extension(Extension::Votes(answer)))],
+        RingState::Node(node),
+    ) = (msg, out, state)
+    else {
         return Vec::new();
     };
     let votes = keys.into_iter().zip(answer.votes.iter().cloned());
