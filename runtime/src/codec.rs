@@ -1,4 +1,4 @@
-//! Serialization. This is the only module that uses bincode.
+//! Serialization. This is the only module of the runtime that uses bincode.
 //!
 //! Messages, saves and traces all pass through [`encode`] and [`decode`]. The format is that of
 //! bincode 2 with its standard configuration, and it is written down here so that it can outlive

@@ -247,21 +247,23 @@ where
         stores: Vec<LmdbDisk<K, V>>,
         options: JournalOptions,
     ) -> Result<Self, DiskError> {
-        Self::open_within(dir, stores, options, None)
+        Self::open_within(dir, stores, &[], options, None)
     }
 
     /// Works like [`open`](Self::open). With `memory`, a large store's checkpoints outgrow the
-    /// `options` within so many bytes, and the caller must heed the [`Pressure`].
+    /// `options` within so many bytes, and the caller must heed the [`Pressure`]. The journal
+    /// forgets the `retired` stores, which must be its last ones.
     #[doc(hidden)]
     pub fn open_within(
         dir: &Path,
         stores: Vec<LmdbDisk<K, V>>,
+        retired: &[Identity],
         options: JournalOptions,
         memory: Option<usize>,
     ) -> Result<Self, DiskError> {
         let options = options.in_blocks();
         let recovery::Started { file, other, number, states, stores, journal, has_unlisted_store } =
-            recovery::start(dir, stores, options)?;
+            recovery::start(dir, stores, retired, options)?;
         let newest = NewestFile::open(dir, Identity(journal), number)?;
         let lacked = states.iter().map(|index| {
             let store = index.left.clone().filter(|store| store.stamp() > 0)?;

@@ -438,6 +438,27 @@ fn child_looks_at_files_with_holes() {
 }
 
 #[test]
+fn a_journal_forgets_its_last_store_only_if_that_is_retired() {
+    let dir = quick_dir();
+    init(dir.path());
+    let mut node = Node::start(dir.path(), 1);
+    node.run(20);
+    let (mut expected, killed) = (node.rows(), copy(dir.path()));
+    expected.pop();
+    let open_without_last = |is_retired: bool| {
+        let mut stores = stores(killed.path()).unwrap();
+        let retired = Vec::from_iter(stores.pop().map(|it| it.identity()).filter(|_| is_retired));
+        TheJournal::open_within(&killed.path().join("journal"), stores, &retired, SMALL, None)
+    };
+    assert!(open_without_last(false).is_err());
+    for _ in 0..2 {
+        let mut journal = open_without_last(true).unwrap();
+        let found = (0..expected.len()).map(|place| rows(&journal.load(place).unwrap().unwrap()));
+        assert_eq!(Vec::from_iter(found), expected);
+    }
+}
+
+#[test]
 fn a_node_that_had_no_log_gets_one() {
     let dir = quick_dir();
     init(dir.path());

@@ -87,6 +87,7 @@ fn open_within<V: Serialize + DeserializeOwned + 'static>(
     Journal::open_within(
         &dir.join("journal"),
         STORES.iter().map(disk).collect::<Result<_, _>>()?,
+        &[],
         options,
         memory,
     )

@@ -30,8 +30,7 @@ pub(super) struct Started<K, V> {
     pub number: u64,
     pub states: Vec<StoreState<K, V>>,
     pub stores: Vec<LmdbDisk<K, V>>,
-    /// Whether a store was added that the first record of the active journal file does not list
-    /// yet.
+    /// Whether the first record of the active journal file lists other stores than are in use.
     pub has_unlisted_store: bool,
 }
 
@@ -59,6 +58,8 @@ struct Generation {
     first: u64,
     last: u64,
     names: Vec<StoreEntry>,
+    /// Whether the file lists further stores, which are no longer used.
+    has_retired: bool,
     /// The writes to replay, each with its record's number and its store's index.
     parts: Vec<(u64, usize, Vec<u8>)>,
 }
@@ -105,7 +106,15 @@ impl Generation {
             let writes = part.resolve(file.end(), &mut read).map_err(refused)?;
             parts.push((number, store, writes.ok_or_else(|| damaged(number))?));
         }
-        Ok(first.map(|first| Generation { first, last, names, parts }))
+        Ok(first.map(|first| Generation { first, last, names, has_retired: false, parts }))
+    }
+
+    /// Discards the last entries, as far as they are of these stores.
+    fn without(mut self, retired: &[Identity]) -> Self {
+        while self.names.pop_if(|named| retired.contains(&named.identity)).is_some() {
+            self.has_retired = true;
+        }
+        self
     }
 
     /// Discards the entries and writes of all stores except `store`, whose index becomes zero.
@@ -160,6 +169,7 @@ fn make(dir: &Path, identities: &[Identity], options: JournalOptions) -> Result<
 pub(super) fn start<K, V>(
     dir: &Path,
     mut stores: Vec<LmdbDisk<K, V>>,
+    retired: &[Identity],
     options: JournalOptions,
 ) -> Result<Started<K, V>, DiskError>
 where
@@ -177,8 +187,9 @@ where
     let (mut older, mut newer) = open(dir)?;
     let journal = newer.header.journal;
     check_journal_id(&stores, journal, dir)?;
-    let generations =
-        read(&mut older, &mut newer, &stores, |file| Generation::read(file, &stores))?;
+    let generations = read(&mut older, &mut newer, &stores, |file| {
+        Ok(Generation::read(file, &stores)?.map(|generation| generation.without(retired)))
+    })?;
     let number = check(&stores, &generations, dir)?;
     let (file, other) = match newer.is_empty() {
         true => (older, InactiveFile::Next(newer)),
@@ -209,7 +220,7 @@ where
         tracing::info!(%path, bytes = lacked, "the journal had writes that its stores lacked");
     }
     let has_unlisted_store =
-        generations.last().is_some_and(|generation| generation.names.len() < stores.len());
+        generations.last().is_some_and(|it| it.has_retired || it.names.len() < stores.len());
     Ok(Started { journal, file, other, number, states, stores, has_unlisted_store })
 }
 
