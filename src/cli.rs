@@ -18,6 +18,7 @@ macro_rules! show {
     }};
 }
 
+pub mod chains;
 pub mod cluster;
 pub mod common;
 pub mod coordinators;

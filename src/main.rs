@@ -90,7 +90,11 @@ enum Command {
     /// Run it on the new node's machine, which needs cluster.key, and either the cluster file or
     /// --from. The running nodes are told, and the new node joins when you start it.
     Join(Connecting<join::JoinArgs>),
-    /// Give a node other addresses.
+    /// List the chains, add and remove one, and move keys between them.
+    ///
+    /// Without a subcommand, it shows each chain's keys, size and load.
+    Chains(cli::chains::ChainsArgs),
+    /// Give a node other addresses, or a zone.
     ///
     /// Stop the node, run this where its cluster file and cluster.key are, and start it again. The
     /// other nodes need no restart.
@@ -212,6 +216,7 @@ fn main() -> ExitCode {
         Command::Init(args) => node::init(&args),
         Command::Node(args) => run_node(&args),
         Command::Join(args) => join::run(&args.apply()),
+        Command::Chains(args) => cli::chains::run(args),
         Command::Move(args) => relocate::run(&args),
         Command::Keygen(args) => keygen::run(&args.apply()),
         Command::Leave(args) => cli::leave::run(&args.apply()),

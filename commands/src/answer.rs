@@ -9,6 +9,8 @@ const PAGE: u8 = 2;
 const NEEDS_WRITE: u8 = 3;
 const BLOCKED: u8 = 4;
 const TOO_LARGE: u8 = 5;
+const MOVED: u8 = 6;
+const REPORT: u8 = 7;
 
 /// The bytes of an [`Answer::Reply`] besides the reply.
 pub(crate) const FRAME_BYTES: usize = 5;
@@ -30,6 +32,13 @@ pub enum Answer<'a> {
     Blocked(Blocked<'a>),
     /// The item alone exceeds a bound on bytes or work. It changed nothing.
     TooLarge,
+    /// The item was sent by another map than the chain's, which this is. It changed nothing, and
+    /// is the last of its run.
+    #[doc(hidden)]
+    Moved(&'a [u8]),
+    /// The encoded report on a step of a move, which is the last of its run.
+    #[doc(hidden)]
+    Report(&'a [u8]),
 }
 
 /// A slice of a listing or of a flush.
@@ -83,6 +92,8 @@ impl<'a> Answers<'a> {
                 words: Some(reader.list()?).filter(|words| !words.is_empty()),
             }),
             TOO_LARGE => Answer::TooLarge,
+            MOVED => Answer::Moved(reader.bytes()?),
+            REPORT => Answer::Report(reader.bytes()?),
             _ => return None,
         })
     }
@@ -150,4 +161,14 @@ pub(crate) fn put_needs_write(out: &mut Vec<u8>) {
 
 pub(crate) fn put_too_large(out: &mut Vec<u8>) {
     out.push(TOO_LARGE);
+}
+
+pub(crate) fn put_moved(out: &mut Vec<u8>, map: &[u8]) {
+    out.push(MOVED);
+    put_bytes(out, map);
+}
+
+pub(crate) fn put_report(out: &mut Vec<u8>, report: &[u8]) {
+    out.push(REPORT);
+    put_bytes(out, report);
 }

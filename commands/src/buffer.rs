@@ -194,6 +194,12 @@ impl<'a> Buffer<'a> {
         [self.work_limit, self.next_check, self.held_limit] = [usize::MAX; 3];
     }
 
+    /// Lifts all bounds, for the node's own work that has to be done and bounds itself.
+    pub fn lift_limits(&mut self) {
+        self.lift_work_limit();
+        (self.byte_limit, self.limits.memory) = (usize::MAX / 2, None);
+    }
+
     #[inline]
     pub fn spend(&mut self, work: usize) -> Result<()> {
         self.work = self.work.saturating_add(work);
@@ -255,6 +261,11 @@ impl<'a> Buffer<'a> {
         }
         self.spend(2 + bytes / BYTES_PER_WORK)?;
         Ok(row)
+    }
+
+    /// Returns a row as it was before the entry. This counts as no work.
+    pub fn stored(&mut self, table: Table, key: &[u8]) -> Option<Row> {
+        self.ask(|rows| rows.get(table, key))
     }
 
     /// Lends a row's value to `look`, and returns its result if there is such a row.
@@ -386,6 +397,13 @@ impl<'a> Buffer<'a> {
     /// Says whether this entry has written or deleted a row.
     pub fn has_written(&self, table: Table, key: &[u8]) -> bool {
         self.writes[table as usize].contains_key(key)
+    }
+
+    /// Lists the keys with a prefix of the parts that this entry has written or deleted.
+    pub fn written(&self, prefix: &[u8]) -> impl Iterator<Item = &Bytes> {
+        let from = (Bound::Included(prefix), Bound::Unbounded);
+        let rows = self.writes[Table::Parts as usize].range::<[u8], _>(from).map(|(key, _)| key);
+        rows.take_while(move |key| key.starts_with(prefix))
     }
 
     pub fn publish(&mut self, message: Vec<u8>) -> Result<()> {

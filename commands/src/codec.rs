@@ -1,6 +1,9 @@
 //! Numbers and byte strings, as runs, answers and rows encode them. Numbers are big-endian.
 
 use crate::rows::Bytes;
+use bincode::config;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use smallvec::SmallVec;
 
 /// Bytes that are mostly few, and then need no allocation.
@@ -195,4 +198,19 @@ impl<'a> Reader<'a> {
     pub fn list(&mut self) -> Option<Vec<&'a [u8]>> {
         (0..self.u32()?).map(|_| self.bytes()).collect()
     }
+}
+
+/// The most bytes that decoding bincode may take, which bounds what it allocates.
+const BINCODE_BYTES: usize = 1 << 20;
+
+/// Encodes a value in bincode's standard configuration.
+pub(crate) fn to_bincode(value: &impl Serialize) -> Vec<u8> {
+    bincode::serde::encode_to_vec(value, config::standard()).expect("plain data can be encoded")
+}
+
+/// Decodes a value that fills `bytes`.
+pub(crate) fn from_bincode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    let config = config::standard().with_limit::<BINCODE_BYTES>();
+    let (value, length) = bincode::serde::decode_from_slice(bytes, config).ok()?;
+    (length == bytes.len()).then_some(value)
 }

@@ -11,10 +11,12 @@ use crate::layout::Object;
 use crate::level::Level;
 use crate::limits::Limits;
 use crate::message::{Message, MessageKind};
+use crate::move_state::{Ownership, Split};
 use crate::reply::Reply;
 use crate::rows::Rows;
 use crate::run::Header;
 use crate::stopwatch::Stopwatch;
+use std::collections::BTreeSet;
 
 /// On whose behalf keys are written.
 #[derive(Clone, Copy, PartialEq)]
@@ -24,6 +26,16 @@ pub(crate) enum Writer {
     Client,
     /// An import, with the object that lists the keys of clients, if there are any.
     Import(Option<Object>),
+}
+
+/// What ties an item to the keys that a move takes, or to those that it leaves.
+#[derive(PartialEq)]
+pub(crate) enum Used {
+    Key(Vec<u8>),
+    Database(u8),
+    Functions,
+    /// It is a script that names no key, and is sent to the chain of that side.
+    NoKeys,
 }
 
 pub(crate) struct Context<'a> {
@@ -41,6 +53,16 @@ pub(crate) struct Context<'a> {
     pub may_block: bool,
     /// Whether a script has called the running command.
     pub in_script: bool,
+    /// Whether the item is a transaction.
+    pub in_transaction: bool,
+    /// The keys of the chain, unless it has all keys that it may be asked for.
+    pub ownership: Option<Box<Ownership>>,
+    /// During a move: the first thing that the item has used of what stays, and of what moves.
+    pub used: [Option<Used>; 2],
+    /// During a move: the moving keys that the entry has used, with their databases.
+    pub touched: BTreeSet<(u8, Vec<u8>)>,
+    /// During a move: the items of the entry that it would split.
+    pub splits: Vec<Split>,
     /// Whether the item has the lower limits of a [brief](Header::is_brief) read.
     pub is_brief: bool,
     /// The reply to `PUBLISH`.
@@ -89,6 +111,11 @@ impl<'a> Context<'a> {
             resp3: false,
             may_block: false,
             in_script: false,
+            in_transaction: false,
+            ownership: None,
+            used: [None, None],
+            touched: BTreeSet::new(),
+            splits: Vec::new(),
             is_brief: false,
             receivers: 0,
             answered: 0,
@@ -109,6 +136,10 @@ impl<'a> Context<'a> {
     pub fn start_run(&mut self, header: &'a Header<'a>) {
         (self.header, self.resp3, self.patterns) = (header, header.resp3, None);
         (self.answered, self.scanned) = (0, None);
+        if let Some(route) = header.route.filter(|_| self.ownership.is_none()) {
+            let has_all = (route.chain, route.base.chains) == (0, 1);
+            self.ownership = (!has_all).then(|| Ownership::first(route).into());
+        }
         self.buffer.level = header.level();
         self.buffer.interrupts = self.inputs.map(|inputs| inputs.interrupts);
         self.random = self.random.wrapping_add(header.seed.wrapping_mul(0xda94_2042_e4dd_58b5));

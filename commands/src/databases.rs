@@ -55,6 +55,7 @@ pub(crate) fn swap(context: &mut Context, words: &[&[u8]]) -> Result {
     }
     for Found { db, key, value, .. } in &keys {
         context.db = if *db == one { other } else { one };
+        context.require_owner(key)?;
         let needs_chunks = value.object().is_none() && context.must_keep_main_row(key, None, value);
         let chunked = needs_chunks.then(|| context.new_long_string(None, &value.body, None));
         context.write_key(key, None, Some(chunked.transpose()?.as_ref().unwrap_or(value)))?;

@@ -1,7 +1,8 @@
 //! Executes runs item by item, within the bounds of an entry or of a read.
 
 use crate::answer::{
-    FRAME_BYTES, put_blocked, put_needs_write, put_page, put_reply, put_too_large, put_watched,
+    FRAME_BYTES, put_blocked, put_moved, put_needs_write, put_page, put_reply, put_too_large,
+    put_watched,
 };
 use crate::codec::Reader;
 use crate::context::Context;
@@ -17,7 +18,7 @@ use crate::reply::Reply;
 use crate::rows::{Bytes, Rows, Table};
 use crate::run::{Header, Item, Run};
 use crate::table::{dispatch, lookup};
-use crate::{notify, slices, transaction};
+use crate::{moves, notify, slices, transaction};
 
 /// How many bytes are reserved for each answer to a read.
 const USUAL_ANSWER: usize = 128;
@@ -80,6 +81,7 @@ pub(crate) fn execute_in(
     let header = Header::default();
     let mut context = Context::new(rows, Some(index), &header, scripts);
     (context.register, context.inputs) = (register, inputs);
+    context.load_ownership();
     if register.is_some() {
         // A register is one row, which the limit on values bounds.
         context.buffer.row_limit = usize::MAX;
@@ -97,6 +99,11 @@ pub(crate) fn execute_in(
             context.notes.tag = run.tags.iter().find(|it| it.0 == place).map(|it| it.1);
             let (start, before) = (out.len(), replied + out.len() + context.buffer.bytes);
             if before >= ENTRY_TARGET_BYTES || context.buffer.work >= ENTRY_TARGET_WORK {
+                break 'entry;
+            }
+            if let (Item::Step(step), None) = (item, register) {
+                moves::note_entry(&mut context);
+                moves::answer(&mut context, step, out).unwrap_or_else(|_| put_too_large(out));
                 break 'entry;
             }
             // A read that begins its run is here because it has to delete a due key.
@@ -138,6 +145,7 @@ pub(crate) fn execute_in(
         }
         replied += out.len();
     }
+    moves::note_entry(&mut context);
     let mut buffer = context.buffer;
     buffer.messages.extend(context.notes.into_message());
     let (keys, messages) = (buffer.keys(), std::mem::take(&mut buffer.messages));
@@ -189,6 +197,7 @@ fn read_run(
     let mut out = Vec::with_capacity(room.min(run.items.len() * USUAL_ANSWER));
     let mut context = Context::new(rows, None, &run.header, &run.scripts);
     (context.register, context.inputs) = (register, inputs);
+    context.load_ownership();
     context.start_run(&run.header);
     for item in &run.items {
         let start = out.len();
@@ -197,7 +206,10 @@ fn read_run(
         }
         context.start_item(true);
         let most = answer_bytes(&context, READ_REPLY_BYTES);
-        let outcome = answer(&mut context, run, item, &mut out, start + most);
+        let outcome = match (item, register) {
+            (Item::Step(step), None) => moves::answer(&mut context, step, &mut out).map(|()| false),
+            _ => answer(&mut context, run, item, &mut out, start + most),
+        };
         if let Err(error) = &outcome {
             out.truncate(start);
             match error {
@@ -243,6 +255,7 @@ fn answer(
     limit: usize,
 ) -> Result<bool> {
     context.expired.clear();
+    (context.in_transaction, context.used) = (matches!(item, Item::Exec { .. }), [None, None]);
     let (start, resp3) = (out.len(), context.resp3);
     // The node's own runs have no seed.
     let seed = run.header.seed;
@@ -251,6 +264,7 @@ fn answer(
         interrupts.is_some_and(|it| it.begin_command(seed.wrapping_add(context.answered)));
     let result = match item {
         _ if is_fatal => Err(Error::fixed(NODE_FAILED)),
+        _ if context.route_number() < context.map_number() && item.is_routed() => Err(Error::Moved),
         Item::Command { .. } => perform(context, run, item, out, limit),
         _ => undoing(context, |context| perform(context, run, item, out, limit)),
     };
@@ -262,7 +276,12 @@ fn answer(
         out.truncate(start);
         return Ok(false);
     }
-    let result = if result == Err(Error::NoTime) { Err(Error::TRY_AGAIN) } else { result };
+    let result = match result {
+        Err(Error::NoTime) => Err(Error::TRY_AGAIN),
+        Err(Error::Foreign) => Err(Error::CROSS_SLOT),
+        Ok(()) | Err(Error::Blocked(_)) => moves::count_split(context, run, item).and(result),
+        result => result,
+    };
     context.answered += 1;
     let goes_on = !awaits_time && matches!(result, Ok(()) | Err(Error::Reply(_)));
     match result {
@@ -275,6 +294,11 @@ fn answer(
             let mut on_timeout = Vec::new();
             wait.on_timeout.encode(resp3, &mut on_timeout, limit);
             put_blocked(out, wait.timeout_ms, &on_timeout, &wait.keys, &wait.words);
+        }
+        Err(Error::Moved) => {
+            out.truncate(start);
+            let map = context.ownership.as_ref().map(|it| it.map.encode());
+            put_moved(out, &map.unwrap_or_default());
         }
         Err(error) => return Err(error),
     }
@@ -312,18 +336,27 @@ fn perform(
             return transaction::exec(context, watched, (steps, &run.words), out, limit);
         }
         Item::Flush { db, after } => {
+            context.require_settled(*db)?;
             slices::flush(context, *db, *after).map(&mut page)?;
             return context.note_client_flush();
         }
         Item::List { db, after, count, kind } => {
+            context.require_settled(Some(*db))?;
             context.db = *db;
             return slices::list(context, *after, *count, *kind).map(&mut page);
         }
         Item::Sweep => slices::sweep(context)?,
         Item::Notifications(None) => notify::get(context)?,
-        Item::Notifications(Some(letters)) => notify::set(context, letters)?,
+        Item::Notifications(Some(letters)) => {
+            context.require_settled(None)?;
+            notify::set(context, letters)?
+        }
+        Item::Step(_) => return Err(Error::SYNTAX),
         Item::Index => Reply::count(context.buffer.index.ok_or(Error::NeedsWrite)?),
-        Item::Keyspace => slices::keyspace(context)?,
+        Item::Keyspace => {
+            context.require_settled(None)?;
+            slices::keyspace(context)?
+        }
         Item::Signal(content) => {
             context.buffer.publish(encode_signal(content))?;
             Reply::OK

@@ -26,6 +26,12 @@ pub(crate) enum Error {
     /// may catch that, and its reply is [`Error::TRY_AGAIN`]. `PUBLISH` at a head that has just
     /// started waits in the same way for the counts of subscribers.
     NoTime,
+    /// The item uses a key of another chain. All of it is undone, no script may catch that, and its
+    /// reply is [`Error::CROSS_SLOT`].
+    Foreign,
+    /// The sender and the chain differ on where keys are. All of the item is undone, no script may
+    /// catch that, and its answer is the chain's map.
+    Moved,
     /// The item is being read, and wants to write.
     NeedsWrite,
     /// See [`Context::block`](crate::context::Context::block). Earlier writes stay, such as the
@@ -55,6 +61,10 @@ impl Error {
     pub const NO_SUCH_KEY: Error = Error::fixed("ERR no such key");
     pub const OVERFLOW: Error = Error::fixed("ERR increment or decrement would overflow");
     pub const TRY_AGAIN: Error = Error::fixed(NO_TIME);
+    pub const CROSS_SLOT: Error = Error::fixed(
+        "CROSSSLOT Keys in request don't hash to the same slot: it uses keys that it does not \
+         name, and they are in another chain; nothing was changed",
+    );
     /// A row does not have the layout that this release writes.
     pub const CORRUPT: Error =
         Error::fixed("ERR a stored row cannot be decoded; it is damaged or from a later release");

@@ -15,6 +15,7 @@ use crate::import_state::{Failure, Guard, ImportState, LEASE};
 use crate::invoke::undoing;
 use crate::layout::EXPIRED_ROW;
 use crate::limits::DATABASES;
+use crate::move_state::Role;
 use crate::reply::Reply;
 use crate::rows::Table;
 use crate::spec::{Handler, Spec, help};
@@ -153,6 +154,9 @@ fn begin(context: &mut Context, words: &[&[u8]]) -> Result {
         return Err(Error::SYNTAX);
     }
     let Some(old) = state_before(context, words)? else { return Ok(Reply::OK) };
+    if context.ownership.as_ref().is_some_and(|it| it.role != Role::Idle) {
+        return Err(Error::fixed("ERR keys are moving between chains: import when that has ended"));
+    }
     let is_in_use = match context.buffer.keys() {
         // Clients may have deleted them all.
         0 => old.has_other_data && old.guard.is_some(),
@@ -271,9 +275,11 @@ fn run(context: &mut Context, import: &ImportState, db: &[u8], words: &[&[u8]]) 
             return Err(OTHER_DATA);
         }
     }
-    if let Some((placement, chain)) = context.header.home
-        && spec.keys(words).any(|at| placement.place(words[at]) != chain)
-    {
+    let is_foreign = |key| {
+        let home = context.header.home;
+        !context.owns(context.db, key) || home.is_some_and(|(all, own)| all.place(key) != own)
+    };
+    if spec.keys(words).any(|at| is_foreign(words[at])) {
         return Err(Error::fixed("CROSSSLOT its keys are in different chains"));
     }
     (spec.handler)(context, words)

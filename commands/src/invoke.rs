@@ -31,6 +31,9 @@ pub(crate) fn invoke(
         if !spec.takes_payload() {
             words.iter().try_for_each(|word| context.check_value(word.len()))?;
         }
+        if context.ownership.is_some() && spec.key_range().0 == 0 {
+            context.require_whole(spec, words)?;
+        }
         // A script that is tried as a read ends as one if its writes find nothing to change.
         if spec.is_write()
             && (context.buffer.index.is_some() || context.cluster_level().guards_imports())
@@ -90,7 +93,7 @@ pub(crate) fn undoing<T>(
     };
     context.writer = writer;
     assert!(!context.buffer.in_store, "the store has failed");
-    if let Err(Error::Reply(_) | Error::NoTime) = result {
+    if let Err(Error::Reply(_) | Error::NoTime | Error::Foreign | Error::Moved) = result {
         context.buffer.undo(mark);
         for (db, key) in context.expired.split_off(expired) {
             context.db = db;

@@ -222,7 +222,8 @@ fn move_key(context: &mut Context, words: &[&[u8]]) -> Result {
 fn randomkey(context: &mut Context, _: &[&[u8]]) -> Result {
     for _ in 0..100 {
         let Some(key) = any_key(context)? else { break };
-        if context.may_access(&key) && context.find(&key)?.is_some() {
+        let is_visible = context.owns(context.db, &key) && context.may_access(&key);
+        if is_visible && context.find(&key)?.is_some() {
             return Ok(Reply::Bulk(key));
         }
     }

@@ -48,6 +48,7 @@ impl Context<'_> {
     /// The collection at `key`, or `WRONGTYPE` for a key of another type.
     pub fn collection(&mut self, key: &[u8], kind: Kind) -> Result<Option<Collection>> {
         if self.has_quick_path(key) {
+            self.require_owner(key)?;
             self.note_use(self.db, key)?;
             let Some(row) = self.buffer.get(Table::Keys, &main_key(self.db, key))? else {
                 let is_plain = self.db == 0 && self.buffer.get(Table::Strings, key)?.is_some();
@@ -78,6 +79,7 @@ impl Context<'_> {
                 && let Some(old) = self.buffer.get(Table::Keys, &row_key)?
                 && let Some(new) = collection.updated_row(&old.value)?
             {
+                self.require_owner(key)?;
                 self.notes.write(key, true);
                 self.note_write(self.db, key, [None; 2])?;
                 return self.buffer.write(Table::Keys, &row_key, Some(new));
@@ -179,6 +181,7 @@ impl Context<'_> {
         if self.register.is_some() {
             return self.stored_in_register(key);
         }
+        self.require_owner(key)?;
         self.note_use(self.db, key)?;
         if self.may_be_plain(key)
             && let Some(row) = self.buffer.get(Table::Strings, key)?
@@ -208,6 +211,7 @@ impl Context<'_> {
         if self.register.is_some() {
             return self.write_register(key, new);
         }
+        self.record_use(self.db, key);
         self.notes.write(key, true);
         self.note_write(self.db, key, [old, new])?;
         let may_be_plain = self.may_be_plain(key);
@@ -257,8 +261,12 @@ impl Context<'_> {
         reader.u64().zip(reader.u64()).ok_or(Error::CORRUPT)
     }
 
-    /// The number of keys in a database, including due ones.
+    /// The number of the chain's own keys in a database, including due ones.
     pub fn size(&mut self, db: u8) -> Result<u64> {
+        Ok(self.stored_size(db)?.saturating_sub(self.foreign_keys(db)?[0]))
+    }
+
+    fn stored_size(&mut self, db: u8) -> Result<u64> {
         if db != 0 {
             return Ok(self.counts(db)?.0);
         }

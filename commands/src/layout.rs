@@ -34,6 +34,8 @@
 //! | `L` or `F`, name | a library or a function: see `functions/rows.rs`; from feature level 2 on |
 //! | `i` | the state of an import: see `import_state.rs`; from feature level 2 on |
 //! | `h`, object number, chunk (8) | a subtree to delete: its keys' width (1), 1 for cells (1) |
+//! | `m`, `M`, `o` | the chain's keys, and their move: see `move_state.rs`; from feature level 3 on |
+//! | `N`, number (8) | a note of a move: see `moves/notes.rs`; from feature level 3 on |
 //! | `n` | the flags of keyspace notifications (2); absent if there are none |
 //! | `p`, object number, chunk (8) | a [chunk](crate::chunks) |
 //! | `s`, cursor modulo 4,096 (2) | the name at which a `SCAN` in a script or transaction goes on |
@@ -84,6 +86,10 @@ pub(crate) const DETACHED: u8 = b'h';
 pub(crate) const CHUNK: u8 = b'p';
 pub(crate) const NOTIFICATIONS: u8 = b'n';
 pub(crate) const TIME_ROW: &[u8] = b"t";
+pub(crate) const OWNERSHIP_ROW: &[u8] = b"m";
+pub(crate) const PROGRESS_ROW: &[u8] = b"M";
+pub(crate) const ORDERS_ROW: &[u8] = b"o";
+pub(crate) const NOTE: u8 = b'N';
 const SCANNED: u8 = b's';
 const DELETED: u8 = b'w';
 

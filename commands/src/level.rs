@@ -95,4 +95,8 @@ features! {
     reads_in_groups: THREE,
     /// Whether a journal's records may refer to values in earlier ones.
     journals_references: THREE,
+    /// Whether chains can be added, and keys can move between them.
+    moves_keys: THREE,
+    /// Whether a chain's members tell other nodes of the writes that blocked clients wait for.
+    wakes_other_chains: THREE,
 }

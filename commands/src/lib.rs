@@ -34,6 +34,8 @@ mod compat;
 mod context;
 mod databases;
 mod decimal;
+#[doc(hidden)]
+pub mod destination;
 mod dictionary;
 mod entry;
 mod error;
@@ -61,8 +63,14 @@ mod level;
 pub mod limits;
 mod long_string;
 mod message;
+#[doc(hidden)]
+pub mod move_state;
+#[doc(hidden)]
+pub mod mover;
+mod moves;
 mod nested;
 mod notify;
+mod ownership;
 mod placement;
 #[doc(hidden)]
 pub mod rdb;
@@ -74,6 +82,8 @@ mod reply;
 mod rows;
 mod run;
 mod sample;
+#[doc(hidden)]
+pub mod shard_map;
 mod slices;
 mod spec;
 mod stopwatch;

@@ -42,12 +42,18 @@ pub fn recreate(
     mut emit: impl FnMut(u8, &[u8], &[&[u8]]) -> io::Result<()>,
 ) -> io::Result<()> {
     unbounded(rows, None, |context| {
-        for library in Library::all(context).map_err(invalid)? {
+        context.load_ownership();
+        // The functions of a chain without keys are not kept up to date.
+        let is_active =
+            context.ownership.as_ref().is_none_or(|it| it.map.active().contains(&it.chain));
+        for library in Library::all(context).map_err(invalid)?.iter().filter(|_| is_active) {
             emit(0, b"", &[b"FUNCTION", b"LOAD", b"REPLACE", library.code()])?;
         }
         let mut walk = KeyWalk::new(None, None);
         while let Some(found) = walk.next(context).map_err(invalid)? {
-            Key { rows, found: &found, emit: &mut emit, page: PAGE }.recreate()?;
+            if context.owns(found.db, &found.key) {
+                Key { rows, found: &found, emit: &mut emit, page: PAGE }.recreate()?;
+            }
         }
         Ok(())
     })

@@ -3,7 +3,7 @@
 //! The top bit of the header's first byte is clear at feature level 1. From level 2 on, the header
 //! ends with the limits and a byte whose upper seven bits are the level minus 2. A run of a level
 //! that this release does not support cannot be decoded. From level 3 on, a tag and the memory of
-//! the smallest node may follow.
+//! the smallest node may follow. Then, at any level, a tag and the [`Route`] may follow.
 
 use crate::changes::Tag;
 use crate::channel;
@@ -11,7 +11,10 @@ use crate::codec::{Reader, put_bytes, put_counted, put_list, put_optional};
 use crate::glob::Pattern;
 use crate::level::Level;
 use crate::limits::{DATABASES, Limits, Memory};
+use crate::move_state::Route;
+use crate::move_state::step::Step;
 use crate::placement::Placement;
+use crate::shard_map::{Base, Hashing};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -27,8 +30,10 @@ const KEYSPACE: u8 = 8;
 const SIGNAL: u8 = 9;
 const SCRIPT: u8 = 10;
 const INDEX: u8 = 11;
+const STEP: u8 = 12;
 const TAG: u8 = 20;
 const MEMORY: u8 = 30;
+const ROUTE: u8 = 31;
 
 /// Stands for the database in a flush of all of them.
 const ALL_DATABASES: u8 = 255;
@@ -62,6 +67,10 @@ pub struct Header<'a> {
     /// its sender can run it where it delays nobody. So does a chain's write with a large reply,
     /// and from level 3 on a ring's write that makes a value much longer.
     pub is_brief: bool,
+    /// Set once a cluster has added a chain or moved keys, or if it places keys by slot. Release
+    /// 0.1.9 cannot decode such a run.
+    #[doc(hidden)]
+    pub route: Option<Route>,
     /// The feature level if it is above 2. Levels 1 and 2 differ in whether there are `limits`.
     pub(crate) later_level: Option<Level>,
 }
@@ -164,6 +173,7 @@ impl RunWriter {
             home,
             limits,
             is_brief,
+            route,
             later_level: _,
         } = header;
         let Rights { may_read, may_write, is_admin, .. } = *rights;
@@ -212,6 +222,10 @@ impl RunWriter {
                 out.push(MEMORY);
                 out.extend_from_slice(&mib.to_be_bytes());
             }
+        }
+        if let Some(Route { number, chain, base }) = route {
+            out.extend([ROUTE, base.hashing as u8]);
+            out.extend([*number, *chain, base.chains].map(u32::to_be_bytes).as_flattened());
         }
         RunWriter(out)
     }
@@ -338,6 +352,13 @@ impl RunWriter {
         self.0.push(INDEX);
     }
 
+    /// Adds a step of a move of keys. Release 0.1.9 cannot decode this.
+    #[doc(hidden)]
+    pub fn step(&mut self, step: &Step) {
+        self.0.push(STEP);
+        step.encode(&mut self.0);
+    }
+
     /// Asks for notes on the next item. Release 0.1.8 cannot decode this.
     #[doc(hidden)]
     pub fn tag(&mut self, Tag { tracker, reply, no_loop }: Tag) {
@@ -376,6 +397,14 @@ pub(crate) enum Item<'a> {
     Keyspace,
     Signal(&'a [u8]),
     Index,
+    Step(Box<Step>),
+}
+
+impl Item<'_> {
+    /// Whether its sender has chosen the chain by a map of the keys.
+    pub fn is_routed(&self) -> bool {
+        !matches!(self, Item::Literal(_) | Item::Sweep | Item::Signal(_) | Item::Index)
+    }
 }
 
 /// A decoded run.
@@ -432,6 +461,7 @@ impl<'a> Run<'a> {
             Item::Notifications(_) => b"CONFIG notify-keyspace-events".to_vec(),
             Item::Keyspace => b"INFO keyspace".to_vec(),
             Item::Index => b"(before a large read)".to_vec(),
+            Item::Step(_) => b"(step of a move of keys)".to_vec(),
             Item::Signal(_) => b"(signal to the nodes)".to_vec(),
         };
         items.iter().map(one).collect::<Vec<_>>().join(&b"; "[..])
@@ -477,6 +507,7 @@ impl<'a> Run<'a> {
             NOTIFICATIONS => Item::Notifications(reader.optional()?),
             KEYSPACE => Item::Keyspace,
             INDEX => Item::Index,
+            STEP => Item::Step(Step::decode(reader)?.into()),
             SIGNAL => Item::Signal(reader.bytes()?),
             _ => return None,
         })
@@ -516,6 +547,7 @@ fn header<'a>(reader: &mut Reader<'a>) -> Option<Header<'a>> {
         reader.u8()?;
         limits.as_mut()?.memory = Some(Memory(reader.u32()?));
     }
+    let route = if reader.0.first() == Some(&ROUTE) { Some(route(reader)?) } else { None };
     Some(Header {
         now,
         resp3: flag(1),
@@ -527,8 +559,17 @@ fn header<'a>(reader: &mut Reader<'a>) -> Option<Header<'a>> {
         home,
         limits,
         is_brief: last & 1 == 1,
+        route,
         later_level,
     })
+}
+
+fn route(reader: &mut Reader) -> Option<Route> {
+    let [_, hashing] = reader.array()?;
+    let hashing = *[Hashing::Key, Hashing::Tag, Hashing::Slot].get(usize::from(hashing))?;
+    let (number, chain) = (reader.u32()?, reader.u32()?);
+    let base = Some(Base { chains: reader.u32()?, hashing }).filter(|base| base.is_valid())?;
+    Some(Route { number, chain, base })
 }
 
 fn limits(reader: &mut Reader) -> Option<Limits> {

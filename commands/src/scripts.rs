@@ -194,7 +194,7 @@ pub(crate) fn evaluate(
                 reply => Ok(reply),
             }
         }
-        Err(Stop::Entry(Error::NoTime)) => Err(Error::NoTime),
+        Err(Stop::Entry(error @ (Error::NoTime | Error::Foreign | Error::Moved))) => Err(error),
         Err(Stop::Entry(error)) if budget.grows => Err(error),
         Err(stop) => {
             // The script's own error says more than that of the entry would.

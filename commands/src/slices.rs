@@ -81,7 +81,9 @@ impl Found {
     /// Says whether a listing shows this key of the selected database. A due key is deleted first:
     /// if it were only left out, a renewal that is under way would bring it back.
     pub fn is_live(&self, context: &mut Context) -> Result<bool> {
-        Ok(!context.is_due(&self.key, self.value.deadline)? || context.find(&self.key)?.is_some())
+        Ok(context.owns(self.db, &self.key)
+            && (!context.is_due(&self.key, self.value.deadline)?
+                || context.find(&self.key)?.is_some()))
     }
 
     fn position(&self) -> Vec<u8> {
@@ -183,7 +185,9 @@ pub(crate) fn flush(context: &mut Context, db: Option<u8>, after: Option<&[u8]>)
     let mut walk = KeyWalk::new(db, after);
     while let Some(found) = walk.next(context)? {
         context.db = found.db;
-        context.remove(&found.key, &found.value)?;
+        if context.owns(found.db, &found.key) {
+            context.remove(&found.key, &found.value)?;
+        }
         if slice.is_full(context) {
             return Ok((Vec::new(), Some(found.position())));
         }
@@ -195,7 +199,8 @@ pub(crate) fn flush(context: &mut Context, db: Option<u8>, after: Option<&[u8]>)
 pub(crate) fn sweep(context: &mut Context) -> Result {
     let more_due = delete_due(context, DEADLINE)? | delete_due(context, FIELD_DEADLINE)?;
     let slice = Slice::start(context, SLICE_WORK / 2);
-    let more_detached = delete_detached(context, &|context| slice.is_full(context))?;
+    let more_detached =
+        !context.keeps_garbage() && delete_detached(context, &|context| slice.is_full(context))?;
     Ok(Reply::count(delete_garbage(context)? || more_due || more_detached))
 }
 
@@ -208,18 +213,25 @@ fn delete_due(context: &mut Context, tag: u8) -> Result<bool> {
     let (from, to) = (Bytes::from([tag]), Bytes::from(deadline_row(tag, now, &[])));
     let mut due =
         Cursor::new(Table::Parts, Bound::Included(from), Bound::Excluded(to), Order::Ascending);
+    // Keys of another chain stay, so the next slice would pass the same ones.
+    let mut has_only_foreign = None;
     while let Some((entry, _)) = due.next(&mut context.buffer)? {
         if *entry < *overdue {
             slice.work = full.work;
         }
         if slice.is_full(context) {
-            return Ok(true);
+            return Ok(has_only_foreign != Some(true));
         }
         let row_key = entry.get(9..).ok_or(Error::CORRUPT)?;
         let row = context.buffer.get(Table::Keys, row_key)?.ok_or(Error::CORRUPT)?;
         let row = MainRow::decode(&row.value)?;
         let (key, value) = (row.key(row_key), &row.value());
         context.db = row_key[0];
+        if !context.owns(context.db, key) {
+            has_only_foreign.get_or_insert(true);
+            continue;
+        }
+        has_only_foreign = Some(false);
         if context.is_due(key, value.deadline)? {
             context.expire(key, value)?;
         } else if context.is_due(key, value.field_deadline)? {
@@ -252,9 +264,15 @@ fn delete_garbage(context: &mut Context) -> Result<bool> {
     context.buffer.lift_work_limit();
     let mut rows = if is_garbage_urgent(context)? { usize::MAX } else { GENTLE_ROWS };
     let slice = Slice::start(context, SLICE_WORK / 2);
-    let mut garbage = Cursor::prefixed(Table::Parts, &[GARBAGE]);
+    let (mut garbage, bytes) = (Cursor::prefixed(Table::Parts, &[GARBAGE]), context.buffer.bytes);
     while let Some((marker, kept)) = garbage.next(&mut context.buffer)? {
         let (object, prefix) = marker[1..].split_first_chunk().ok_or(Error::CORRUPT)?;
+        if context.keeps_garbage() && !(prefix.is_empty() && kept.is_empty()) {
+            if slice.is_full(context) {
+                return Ok(context.buffer.bytes > bytes);
+            }
+            continue;
+        }
         for mut elements in dead_elements(object, prefix, &kept)? {
             while let Some((row_key, value)) = elements.next(&mut context.buffer)? {
                 context.buffer.write(Table::Parts, &row_key, None)?;
@@ -292,6 +310,7 @@ pub(crate) fn keyspace(context: &mut Context) -> Result {
     let mut lines = String::new();
     for db in 0..DATABASES {
         let (keys, expires) = (context.size(db)?, context.counts(db)?.1);
+        let expires = expires.saturating_sub(context.foreign_keys(db)?[1]);
         if keys > 0 {
             lines += &format!("db{db}:keys={keys},expires={expires},avg_ttl=0\r\n");
         }

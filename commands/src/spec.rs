@@ -240,6 +240,12 @@ impl Spec {
         self.bits & WRITE != 0 && self.group == "server"
     }
 
+    /// Whether it changes the libraries of functions, of which each chain has a copy.
+    #[doc(hidden)]
+    pub fn changes_functions(&self) -> bool {
+        self.bits & WRITE != 0 && self.group == "scripting"
+    }
+
     /// The group in Redis's `COMMAND DOCS`, such as `sorted-set`.
     pub fn group(&self) -> &'static str {
         self.group

@@ -2,7 +2,7 @@
 
 use crate::inputs::Inputs;
 use crate::layout::{CHUNK, DETACHED, ELEMENT, ELEMENT_PREFIX, FIELD_DEADLINE, GARBAGE};
-use crate::layout::{IMPORT_ROW, TIME_ROW};
+use crate::layout::{IMPORT_ROW, OWNERSHIP_ROW, TIME_ROW};
 use crate::limits::{Limits, ROW_BYTES, exceeded};
 use crate::rows::{Bytes, Row};
 use crate::{Answer, Answers, Header, MemoryRows, Message, Order, Rows, RunWriter, Table};
@@ -233,7 +233,7 @@ struct Counting<'a>(&'a MemoryRows, Cell<usize>, Cell<usize>);
 impl Rows for Counting<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Row> {
         // An entry looks for these rows once, whatever its commands.
-        if table == Table::Parts && [IMPORT_ROW, TIME_ROW].contains(&key) {
+        if table == Table::Parts && [IMPORT_ROW, OWNERSHIP_ROW, TIME_ROW].contains(&key) {
             return self.0.get(table, key);
         }
         self.1.set(self.1.get() + 1);

@@ -9,9 +9,18 @@ use crate::rows::Table;
 use crate::run::{Item, Version};
 use crate::table::dispatch;
 
+/// The bits of a version below the number of the chain's map.
+const INDEX_BITS: u32 = 48;
+
+/// Returns a key's version. Indexes of different chains may be equal, so it also names the map.
+pub(crate) fn version(context: &mut Context, key: &[u8]) -> Result<Version> {
+    let Version(index) = version_in_chain(context, key)?;
+    Ok(Version(index ^ u64::from(context.map_number()) << INDEX_BITS))
+}
+
 /// A present key's version is the index of its row. An absent key's is that of the last delete in
 /// its hash bucket, so that a key that is created and deleted again has another version.
-pub(crate) fn version(context: &mut Context, key: &[u8]) -> Result<Version> {
+fn version_in_chain(context: &mut Context, key: &[u8]) -> Result<Version> {
     if context.register.is_some() {
         // All absent keys have one version: a purged register does not remember its deletes.
         context.require_head()?;

@@ -178,6 +178,8 @@ pub use msg::{Ballot, Msg, MsgOf};
 pub use suspicion::SuspicionBackoff;
 pub use timeouts::{RATES, Timeouts, Timer};
 pub use view::View;
+#[doc(hidden)]
+pub use view::Zones;
 
 use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rules, impl_keeps};
 use crate::nested::with_some;
@@ -202,6 +204,7 @@ pub struct Coordinator<V, S, M = Intact> {
     usual: usize,
     beside: Option<Id>,
     is_reconfigurable: bool,
+    zones: Zones,
     mechanisms: M,
     rules: Rules,
     types: PhantomData<(V, S)>,
@@ -307,6 +310,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             usual: 1,
             beside: None,
             is_reconfigurable: false,
+            zones: Zones::new(),
             mechanisms,
             rules: Rules::default(),
             types: PhantomData,
@@ -361,7 +365,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         for member in decided.watched() {
             out.set_timer(Timer::Suspect(member), self.first_heartbeat(&decided, id));
         }
-        if accepted.is_some() && self.keeps(Mechanism::VotesFinished) {
+        // The zones may be new, and ask for another view.
+        if accepted.is_some() && self.keeps(Mechanism::VotesFinished) || !self.zones.is_empty() {
             out.set_timer(Timer::Drive, self.timeouts.drive.clone());
         }
         Some(CoordinatorState {

@@ -49,6 +49,8 @@ pub mod reader;
 #[doc(hidden)]
 pub mod resend;
 #[doc(hidden)]
+pub mod routing;
+#[doc(hidden)]
 pub mod rules;
 
 use crate::kv::{Key, Op, Outcome, Refusal, Value};

@@ -22,12 +22,13 @@
 //!
 //! This file treats a ring as a single chain, whose `replica`s have no order.
 //!
-//! A chain whose nodes have no coordinators keeps its members for ever. Keys are spread over the
-//! chains by [`shard`](crate::node::shard); so the number of chains is fixed when the cluster is
-//! made.
+//! A chain whose nodes have no coordinators keeps its members for ever. Keys are spread by
+//! [`shard`](crate::node::shard) over the chains that the cluster was created with, and `gateway`
+//! and `listener` have an id for each of those. `chainring chains` adds others, and moves keys.
 //!
 //! An invalid file is refused with an error that names the line.
 
+mod chains;
 mod check;
 mod coordinators;
 mod door;
@@ -50,10 +51,12 @@ mod tls;
 mod tuning;
 mod units;
 mod user;
+mod zones;
 
 pub use door::DoorConfig;
 pub use file::write;
 pub use grow::Changes;
+pub(crate) use grow::{OTHER_CHAINS, without_nodes};
 pub(crate) use http::Http;
 pub use keys::{KEY_FILE, KeysError, read as read_keys, write as write_keys};
 #[cfg(feature = "otlp")]
@@ -68,6 +71,7 @@ pub use tuning::Tuning;
 pub use user::UserConfig;
 
 use crate::files;
+use chainring_commands::shard_map::Hashing;
 use chainring_model::{chain, ring as model_ring};
 use names::Names;
 use serde::{Deserialize, Serialize};
@@ -157,7 +161,7 @@ pub struct NodeConfig {
     pub resp: SocketAddr,
     /// The `Id` of its replica.
     pub replica: u32,
-    /// The `Id`s of its gateways, one for each chain.
+    /// The `Id`s of its gateways, one for each chain that the cluster was created with.
     pub gateway: PerChain,
     /// The `Id`s of its client listener, as client of each gateway.
     #[serde(alias = "listener")]
@@ -240,6 +244,10 @@ struct File {
     retain_bytes: Option<Spanned<u32>>,
     #[serde(default, rename = "hash-tags", skip_serializing_if = "Option::is_none")]
     hash_tags: Option<Spanned<bool>>,
+    #[serde(default, rename = "hash-slots", skip_serializing_if = "Option::is_none")]
+    hash_slots: Option<Spanned<bool>>,
+    #[serde(default, rename = "cluster-mode", skip_serializing_if = "Option::is_none")]
+    cluster_mode: Option<Spanned<bool>>,
     #[serde(default, rename = "answer-as-redis", skip_serializing_if = "Option::is_none")]
     answer_as_redis: Option<bool>,
     #[serde(default, alias = "encrypted", skip_serializing_if = "Option::is_none")]
@@ -359,6 +367,8 @@ impl Cluster {
             retain_bytes: self.retain_bytes.map(|bytes| Spanned::new(unspanned.clone(), bytes)),
             answer_as_redis: tuning.answer_as_redis,
             hash_tags: tuning.hash_tags().map(|tags| Spanned::new(unspanned.clone(), tags)),
+            hash_slots: tuning.hash_slots.map(|it| Spanned::new(unspanned.clone(), it)),
+            cluster_mode: tuning.cluster_mode.map(|it| Spanned::new(unspanned.clone(), it)),
             sealed: (!self.sealed).then(|| Spanned::new(unspanned.clone(), false)),
             http: tuning.http,
             ring: ring.map(|ring| Spanned::new(unspanned.clone(), ring)),
@@ -464,10 +474,14 @@ impl Cluster {
         self.cluster ^ xxh3_64(&agreed)
     }
 
-    /// Like [`wire_number`](Self::wire_number), for a node that may place keys by [hash
-    /// tags](Tuning::hash_tags).
-    pub(crate) fn wire_number_with(&self, hash_tags: bool) -> u64 {
-        self.wire_number() ^ if hash_tags { xxh3_64(b"hash-tags") } else { 0 }
+    /// Like [`wire_number`](Self::wire_number), for a node that places keys in this way.
+    pub(crate) fn wire_number_with(&self, hashing: Hashing) -> u64 {
+        self.wire_number()
+            ^ match hashing {
+                Hashing::Key => 0,
+                Hashing::Tag => xxh3_64(b"hash-tags"),
+                Hashing::Slot => xxh3_64(b"hash-slots"),
+            }
     }
 }
 
@@ -711,7 +725,6 @@ door = 5
             ("gateway = 3", "gateway = [3, 7]", 12, "one gateway id for each chain (1), but has 2"),
             ("gateway = 3", "gateway = [3, 3]", 12, "gateway = 3 is already the gateway of node 2"),
             ("gateway = 3", "gateway = \"3\"", 17, "an actor id, or a list with one"),
-            ("door = 5", "door = 5\nchain = 2", 4, "one gateway id for each chain (2), but has 1"),
             ("door = 5", "door = 5\nchain = 0", 12, "chains are numbered from 1"),
             ("door = 4", "door = 4\njoins = true\ncoordinator = 9", 4, "cannot have a coordinator"),
             (

@@ -118,7 +118,9 @@ impl Members {
         let file = Self::of_file(text)?;
         let mut all = file.clone();
         all.merge(self);
-        let is_new = |node: &NodeTable| node.joins && node.id > file.highest_ids.node;
+        let is_added = |node: &NodeTable| node.chain > file.first_chains();
+        let is_new =
+            |node: &NodeTable| (node.joins || is_added(node)) && node.id > file.highest_ids.node;
         all.nodes.retain(|node| file.has(node) || is_new(node));
         if (&all.nodes, all.highest_ids) == (&file.nodes, file.highest_ids) {
             return Ok(text.to_string());
@@ -130,7 +132,19 @@ impl Members {
             text =
                 NodeTable::new(node, Addresses::new(nowhere.clone(), nowhere)).appended_to(&text);
         }
-        for node in file.nodes.iter().filter(|node| self.has_forgotten(node)) {
+        // Another chain with the number of a removed one has first members that the file lacks.
+        let is_in_removed_chain = |node: &&NodeTable| {
+            let mut others = all.nodes.iter().filter(|other| other.chain == node.chain).peekable();
+            is_added(node)
+                && (others.peek().is_none() || others.any(|it| !it.joins && !file.has(it)))
+        };
+        let forgotten = file.nodes.iter().filter(|node| self.has_forgotten(node));
+        let (together, singly): (Vec<_>, Vec<_>) = forgotten.partition(is_in_removed_chain);
+        if !together.is_empty() {
+            let ids = Vec::from_iter(together.iter().map(|node| node.id));
+            text = config::without_nodes(&text, &ids)?.to_string();
+        }
+        for node in singly {
             text = Cluster::forget(&text, node.id)?;
         }
         let text = all.edit(&text)?;
@@ -191,6 +205,11 @@ impl Members {
         let essence = |it: &NodeTable| (it.id, it.replica, it.addresses.moves, it.store.is_some());
         let nodes: Vec<_> = self.nodes.iter().map(essence).collect();
         xxh3_64(format!("{nodes:?} {:?} {:?}", self.forgotten, self.highest_ids).as_bytes())
+    }
+
+    /// Returns the number of chains that the cluster was created with, or 0 if this has no node.
+    pub(crate) fn first_chains(&self) -> u32 {
+        self.nodes.first().map_or(0, |node| node.gateway.iter().count() as u32)
     }
 
     fn node(&self, id: u32) -> Option<&NodeTable> {

@@ -73,6 +73,7 @@ use activity::Activity;
 use chain::ChainProtocol;
 use chainring_commands::Level;
 use chainring_commands::limits::Memory;
+use chainring_commands::shard_map::Hashing;
 use chainring_model::extension::Extension;
 use chainring_model::release::Release;
 #[cfg(feature = "mutants")]
@@ -91,12 +92,12 @@ use host::{Host, Jobs};
 use level::NodeLevel;
 use loops::Loops;
 use members::Membership;
-use observe::{ActorObservers, ActorStatus, StatusRegistry};
+use observe::{ActorObservers, StatusRegistry};
 use operate::{Access, AuditLink, Context, Operate, greeting, watch_contact, watch_disks};
 use operate::{Clocks, Stopping, clock_listener, watch_clocks, watch_coordinators, watch_levels};
 #[cfg(feature = "mutants")]
 pub use protocol::lack;
-use protocol::{ActorConfig, Protocol, Role, actors_with};
+use protocol::{ActorConfig, Protocol, actors_with};
 use ring::RingProtocol;
 use serde::Serialize;
 use service::NodeService;
@@ -386,15 +387,15 @@ impl<P: Operate> Running<P> {
         let (cluster, tuning, node) = (&members.cluster(), &members.tuning, &members.own);
         let level = NodeLevel::open(&node.directory(base)).map_err(StoresError::Disk)?;
         let (deadline, memory) = (tuning.deadline(cluster), members.memory);
-        let configs = actors_with::<P>(cluster, node, deadline, Some(memory));
+        let configs = actors_with::<P>(cluster, tuning, node, deadline, Some(memory));
         let server_options = server_options::of(cluster, tuning, node, base, configs.len())?;
-        let hash_tags = placement::hash_tags(cluster, tuning, node, base)?;
+        let hashing = placement::hashing(cluster, tuning, node, base)?;
         let http = http::Port::open(tuning.http.unwrap_or_default(), node.id).await?;
-        let (configs, disks) = open_stores::<P>(&members, hash_tags, configs, base).await?;
+        let (configs, disks) = open_stores::<P>(&members, hashing, configs, base).await?;
         let (journal, room, upgrade) = (disks.activity(), disks.room(), disks.upgrade());
         let witness = witness::Prepared::new(cluster, node, base, disks.length())?;
         let trace = options.trace.map(|path| open_trace(path, &members, deadline)).transpose()?;
-        let config = transport_config(cluster, tuning, memory, hash_tags, cluster.keys(base)?);
+        let config = transport_config(cluster, tuning, memory, hashing, cluster.keys(base)?);
         let endpoint = bind(node.udp, config, level.in_use())?;
 
         let registry = StatusRegistry::of(&configs, &members.roster);
@@ -418,9 +419,8 @@ impl<P: Operate> Running<P> {
         let is_led = false;
         let inboxes: Vec<_> = driver.inboxes().collect();
         let post: Arc<OnceLock<Mutex<Out<P::Msg>>>> = Arc::default();
-        let clients =
-            gateway_clients(node, &registry, &inboxes, &courier(Arc::clone(&post)), deadline);
-        let routes = routes(node, &inboxes, &clients);
+        let clients = gateway_clients(&registry, &inboxes, &courier(Arc::clone(&post)), deadline);
+        let routes = routes(&registry, &inboxes, &clients);
         let (of_clocks, clocks) = clock_listener();
         let (topics, heard) = listeners::listeners(&activity, &heartbeats, of_clocks);
         let routes = routes.beside(node.witness(), dispatch(topics, witness.listener()));
@@ -449,7 +449,7 @@ impl<P: Operate> Running<P> {
             node: node.clone(),
             dir: node.directory(base),
             clients,
-            hash_tags,
+            hashing,
             roster: Arc::clone(&members.roster),
             members: Arc::clone(&members),
             level: Arc::clone(&inputs.level),
@@ -459,6 +459,7 @@ impl<P: Operate> Running<P> {
             access,
             room,
             full: Mutex::default(),
+            of_chains: Mutex::default(),
             reach: Mutex::default(),
             slow: Mutex::default(),
             clocks: Clocks::new(Arc::clone(&inputs.time)),
@@ -491,6 +492,9 @@ impl<P: Operate> Running<P> {
                 client.opened().await;
             }
             context.clocks.compared().await;
+            if let Some(executor) = crate::resp::Service::chains(&front) {
+                executor.await_maps().await;
+            }
         };
         tokio::select! {
             () = opened => {}
@@ -592,14 +596,14 @@ fn follow_files(
 /// node must still react to a shutdown request.
 async fn open_stores<P: Protocol>(
     members: &Membership,
-    hash_tags: bool,
+    hashing: Hashing,
     actors: ActorsOf<P>,
     base: &Path,
 ) -> Result<(ActorsOf<P>, DisksOf<P>), NodeError> {
     let (cluster, node, base) = (members.cluster(), members.own.clone(), base.to_path_buf());
     let memory = members.memory;
     let opening = tokio::task::spawn_blocking(move || {
-        let disks = stores::open::<P>(&cluster, hash_tags, &node, &actors, &base, memory);
+        let disks = stores::open::<P>(&cluster, hashing, &node, &actors, &base, memory);
         disks.map(|disks| (actors, disks))
     });
     match opening.await {
@@ -701,11 +705,11 @@ fn transport_config(
     cluster: &Cluster,
     tuning: &Tuning,
     memory: Memory,
-    hash_tags: bool,
+    hashing: Hashing,
     keys: Vec<Key>,
 ) -> TransportConfig {
-    let (number, mtu) = (cluster.wire_number_with(hash_tags), cluster.mtu);
-    let greeting = greeting(&cluster.settings_with(hash_tags));
+    let (number, mtu) = (cluster.wire_number_with(hashing), cluster.mtu);
+    let greeting = greeting(&cluster.settings_with(hashing));
     let usual = TransportConfig::default();
     let socket_buffer = tuning.socket_buffer().map_or(usual.socket_buffer, |bytes| bytes as usize);
     let [kept, held] = [memory.transfer_bytes(); 2];
@@ -738,30 +742,23 @@ fn driver<P: Operate>(
 
 /// Creates the in-process client of each gateway.
 fn gateway_clients<P: Operate>(
-    node: &NodeConfig,
     registry: &StatusRegistry<P>,
     inboxes: &[(Id, Inbox<P::Msg>)],
     courier: &Arc<MessageSender<P::Msg>>,
     deadline: Duration,
 ) -> Vec<GatewayClient<P>> {
-    let is_gateway = |status: &ActorStatus<P>| status.config.role == Role::Gateway;
-    let gateways = registry.actors().iter().zip(inboxes);
-    let gateways = gateways.filter(|(status, _)| is_gateway(status)).map(|(_, inbox)| inbox);
+    let actors = registry.actors().iter().zip(inboxes);
+    let gateways = actors.filter_map(|(status, inbox)| Some((status.config.client?, inbox)));
     let client = |(id, gateway): (Id, &(Id, Inbox<P::Msg>))| {
-        GatewayClient::new(
-            id,
-            gateway.clone(),
-            Arc::clone(courier),
-            Arc::clone(registry.sizes()),
-            deadline,
-        )
+        let (courier, sizes) = (Arc::clone(courier), Arc::clone(registry.sizes()));
+        GatewayClient::new(id, gateway.clone(), courier, sizes, deadline)
     };
-    node.doors().zip(gateways).map(client).collect()
+    gateways.map(client).collect()
 }
 
 /// Builds the routes to this process's actors and to the gateways' clients.
 fn routes<P: Operate>(
-    node: &NodeConfig,
+    registry: &StatusRegistry<P>,
     inboxes: &[(Id, Inbox<P::Msg>)],
     clients: &[GatewayClient<P>],
 ) -> Routes<P::Msg> {
@@ -769,7 +766,7 @@ fn routes<P: Operate>(
     for (id, inbox) in inboxes {
         routes = routes.inbox(*id, inbox.clone());
     }
-    for (id, client) in node.doors().zip(clients) {
+    for (id, client) in registry.actors().iter().filter_map(|it| it.config.client).zip(clients) {
         let client: GatewayClient<P> = client.clone();
         routes = routes.listener(id, move |src, _, msg| client.deliver(src, msg));
     }

@@ -91,6 +91,7 @@ mod peers;
 mod pushes;
 mod rare;
 mod ring;
+mod scope;
 mod secrets;
 mod server;
 mod service;

@@ -23,9 +23,15 @@ pub struct ClusterArgs {
     /// Number of nodes. Fixed once the cluster exists. [default: 3]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
     nodes: Option<u32>,
-    /// Number of chains to shard the keys over. Fixed once the cluster exists. [default: 1]
+    /// Number of chains to shard the keys over. `chains add` adds more later. [default: 1]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
     chains: Option<u32>,
+    /// Place keys by Redis's hash slots, and present each chain as a shard of Redis Cluster.
+    #[arg(long)]
+    cluster_mode: bool,
+    /// Put the nodes into so many zones in turn, to try the loss of one.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
+    zones: Option<u32>,
     /// Number of coordinators in each chain, or in the ring. They decide membership, and a majority
     /// of them must be up. [default: 3, or 1 with fewer than 3 nodes]
     #[arg(long, value_parser = ["1", "3", "5"])]
@@ -67,6 +73,8 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
         chains: args.chains,
         coordinators: args.coordinators.as_ref().and_then(|number| number.parse().ok()),
         resp_port: args.resp_port,
+        cluster_mode: args.cluster_mode,
+        zones: args.zones,
     };
     let how = How { trace: args.trace, ..How::default() };
     #[cfg(feature = "otlp")]

@@ -2,6 +2,7 @@
 
 pub mod addresses;
 pub mod arguments;
+pub mod chains;
 pub mod directories;
 pub mod failure;
 pub mod file;
@@ -9,7 +10,9 @@ mod help;
 pub mod identity;
 pub mod log;
 pub mod login;
+pub mod machines;
 pub mod members;
+pub mod moves;
 pub mod network;
 pub mod newcomer;
 #[cfg(feature = "otlp")]

@@ -4,7 +4,7 @@ pub mod group;
 pub mod removal;
 
 use crate::cli::common::plural::count;
-use crate::cli::common::{Where, arguments};
+use crate::cli::common::{Where, addresses, arguments};
 use crate::cli::me;
 use chainring::config::Cluster;
 use clap::Args;
@@ -102,6 +102,7 @@ fn choose(group: &Group<'_>, named: &[u32], number: usize) -> Result<Vec<u32>, S
             me()
         ));
     }
+    addresses::alternate_zones(group.cluster, &[], &mut nodes);
     nodes.truncate(number);
     Ok(nodes)
 }
@@ -115,7 +116,12 @@ pub fn succeed(group: Group<'_>, id: u32) {
     if !group.is_coordinator(id) {
         return;
     }
-    let free = |now: &Group<'_>| now.candidates().into_iter().find(|it| !now.is_coordinator(*it));
+    let free = |now: &Group<'_>| {
+        let (taken, mut free): (Vec<_>, Vec<_>) =
+            now.candidates().into_iter().partition(|it| now.is_coordinator(*it));
+        addresses::alternate_zones(now.cluster, &taken, &mut free);
+        free.first().copied()
+    };
     if free(&group).is_none() {
         return say!(
             "node {id} is a coordinator, and no member is free to take its role: the next node \

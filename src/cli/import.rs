@@ -8,6 +8,7 @@ mod follow;
 mod handover;
 mod lag;
 mod logged;
+mod placement;
 mod progress;
 mod redis_files;
 mod replica;
@@ -17,6 +18,7 @@ mod staging;
 mod target;
 mod writes;
 
+use crate::cli::common::chains;
 use crate::cli::common::keys::DATABASES;
 use crate::cli::common::pages::{PATIENCE, ask, exceeds_limit, page};
 use crate::cli::common::plural::count;
@@ -27,9 +29,9 @@ use crate::cli::export::{self, other::Server};
 use backup::Backup;
 use chainring::config::{Cluster, Protocol, Tuning};
 use chainring_client::Connection;
-use chainring_commands::Placement;
 use chainring_commands::import_state::plan::Load;
 use chainring_commands::limits::Limits;
+use chainring_commands::shard_map::{Base, ShardMap};
 use chainring_tools::{scan::now, sorter};
 use clap::Args;
 use fit::Contents;
@@ -88,21 +90,16 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
     let source = args.from.as_ref().map(|it| Source::parse(it, &args.source_tls)).transpose()?;
     let path = args.cluster.file();
     // `--check` must work before the cluster exists.
-    let (protocol, longest, chains, hash_tags) = if args.check
-        && !args.cluster.is_named()
-        && !path.exists()
-    {
-        (Protocol::Chain, Limits::CHAIN.value_bytes, 1, false)
+    let (protocol, longest, map) = if args.check && !args.cluster.is_named() && !path.exists() {
+        (Protocol::Chain, Limits::CHAIN.value_bytes, ShardMap::new(Base::ONE))
     } else {
         let (text, cluster) = file::read_text(&path)?;
         let tuning = Tuning::parse(&text).map_err(|error| file::explain(&error, &path))?;
-        let chains = cluster.chains().count() as u32;
-        (cluster.protocol, tuning.value_bytes(&cluster), chains, tuning.hash_tags() == Some(true))
+        let current = if args.check { cluster.clone() } else { args.cluster.read()? };
+        (cluster.protocol, tuning.value_bytes(&cluster), chains::map(&current, &tuning))
     };
     if args.abandon {
-        match protocol == Protocol::Chain
-            && Target::open(args.cluster.read()?, hash_tags)?.abandon()?
-        {
+        match protocol == Protocol::Chain && Target::open(args.cluster.read()?, &map)?.abandon()? {
             true => say!("The import is abandoned. Its keys stay."),
             false => say!("The cluster has no unfinished import."),
         }
@@ -119,12 +116,12 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
         check_can_follow(server, protocol)?;
         if !args.check {
             skew.iter().for_each(|why| show!("warning: {why}.\n"));
-            return follow(args, &server.source, longest, hash_tags).map(|()| ExitCode::SUCCESS);
+            return follow(args, &server.source, longest, &map).map(|()| ExitCode::SUCCESS);
         }
         replica::probe(server)?;
     }
     let (mut contents, mut lacking) = (Contents::new(protocol), Vec::from_iter(skew));
-    contents.placement = (chains > 1).then_some(Placement { chains, hash_tags });
+    contents.placement = (map.active().len() > 1).then(|| map.clone());
     let mut backup = match &source {
         None => Backup::check(&args.file.clone().unwrap_or_default(), longest, &mut contents)?,
         Some(source) => {
@@ -147,7 +144,7 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
         return Err("nothing was imported: pass --partial to accept what is listed above".into());
     }
     contents.accept(args.partial)?;
-    let code = import(args, (args.cluster.read()?, hash_tags), &mut backup, &contents)?;
+    let code = import(args, (args.cluster.read()?, &map), &mut backup, &contents)?;
     server.iter().try_for_each(|before| check_unwritten(before, args.partial)).map(|()| code)
 }
 
@@ -180,7 +177,7 @@ fn follow(
     args: &ImportArgs,
     source: &Source,
     longest: usize,
-    hash_tags: bool,
+    map: &ShardMap,
 ) -> Result<(), String> {
     let (cluster, &ImportArgs { partial, replace, .. }) = (args.cluster.read()?, args);
     let has_data = &|| {
@@ -188,7 +185,7 @@ fn follow(
         let has_keys = has_keys(&mut connection, &(0..DATABASES).collect());
         Ok(has_keys.map_err(|it| explain(&it))? || has_functions(&mut connection)?)
     };
-    let (target, seen) = (Target::connect(cluster.clone(), hash_tags)?, handover::Seen::default());
+    let (target, seen) = (Target::connect(cluster.clone(), map)?, handover::Seen::default());
     Follower { source, target, longest, partial, replace, has_data, seen, snapshots: 0 }.run()
 }
 
@@ -237,15 +234,17 @@ fn size(contents: &Contents) -> String {
 
 fn import(
     args: &ImportArgs,
-    (cluster, hash_tags): (Cluster, bool),
+    (cluster, map): (Cluster, &ShardMap),
     backup: &mut Backup,
     contents: &Contents,
 ) -> Result<ExitCode, String> {
     let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
     if contents.logged == 0 && cluster.protocol == Protocol::Chain {
-        let mut target = Target::open(cluster.clone(), hash_tags)?;
         // A plain import needs neither the permissions nor the feature level to read the state.
-        if target.read_state().is_ok() && target.states().iter().any(|it| it.is_unfinished()) {
+        if let Ok(mut target) = Target::open(cluster.clone(), map)
+            && target.read_state().is_ok()
+            && target.states().iter().any(|it| it.is_unfinished())
+        {
             return Err("the cluster has an unfinished import: run `import --abandon` first".into());
         }
     }
@@ -265,7 +264,7 @@ fn import(
             .to_string());
     }
     if contents.logged > 0 {
-        let mut target = Target::connect(cluster, hash_tags)?;
+        let mut target = Target::connect(cluster, map)?;
         let keeps = meets_functions
             || target.states().iter().any(|state| state.has_other_data)
             || has_keys(&mut connection, &(0..DATABASES).collect()).map_err(|it| explain(&it))?;

@@ -31,8 +31,12 @@ pub struct JoinArgs {
     udp: Option<Address>,
     #[command(flatten)]
     listen: Listen,
+    /// The zone of its machine.
+    #[arg(long)]
+    zone: Option<String>,
     /// Instead of adding a node, bring back this one after `leave`, or cancel its pending `leave`.
     #[arg(long, conflicts_with_all = ["from", "chain", "resp", "udp", "udp_listen", "resp_listen"])]
+    #[arg(conflicts_with = "zone")]
     id: Option<u32>,
 }
 
@@ -52,7 +56,8 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
         None => args.cluster.file(),
     };
     let (udp, resp) = (args.udp.clone(), args.resp.clone());
-    let newcomer = Newcomer { chain: args.chain, udp, resp, listen: args.listen };
+    let newcomer =
+        Newcomer { chain: args.chain, udp, resp, listen: args.listen, zone: args.zone.clone() };
     let change = Change::begin(file)?;
     let is_repeated = |node: &NodeConfig| {
         let Some(at) = change.known.members.addresses(node.id) else { return false };

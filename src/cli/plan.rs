@@ -5,24 +5,30 @@
 //! on its machine.
 
 use crate::cli::common::file::CLUSTER_FILE;
-use crate::cli::common::plan::{Plan, ProtocolName, copies, tuning_of_new};
-use chainring::address::Address;
-use chainring::config::{Addresses, Cluster, KEY_FILE};
+use crate::cli::common::machines::Machines;
+use crate::cli::common::plan::{Plan, ProtocolName, copies};
+use chainring::config::{Cluster, KEY_FILE};
 use chainring::tell;
-use clap::Args;
-use std::net::{IpAddr, SocketAddr};
+use clap::{ArgGroup, Args};
 use std::path::Path;
 use std::process::ExitCode;
 
 /// Which machines, and what they run.
 #[derive(Args, Debug)]
+#[command(group = ArgGroup::new("where").arg("hosts").required(true))]
 pub struct PlanArgs {
     /// The replication protocol.
     protocol: ProtocolName,
-    /// A machine's host name, or NAME=ADDRESS with a label and the host name or IP address at which
-    /// the others reach it. Repeat for each machine, in chain order.
-    #[arg(long = "host", value_name = "HOST", value_parser = host, required = true)]
-    hosts: Vec<Host>,
+    #[command(flatten)]
+    machines: Machines,
+    /// Run so many nodes on each machine, on consecutive ports. With three machines and as many
+    /// --chains, each chain has a node on every machine.
+    #[arg(long, value_name = "NUMBER", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=100))]
+    nodes_per_host: u16,
+    /// Place keys by Redis's hash slots, and present each chain as a shard of Redis Cluster.
+    #[arg(long)]
+    cluster_mode: bool,
     /// Number of chains to shard the keys over. [default: 1]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
     chains: Option<u32>,
@@ -36,15 +42,6 @@ pub struct PlanArgs {
     /// Ring only: tokens (virtual nodes) for each node. [default: 64]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=4096))]
     tokens: Option<u32>,
-    /// TCP port for Redis clients, on every machine.
-    #[arg(long, default_value_t = 6379)]
-    resp_port: u16,
-    /// UDP port for traffic between nodes, on every machine.
-    #[arg(long, default_value_t = 7000)]
-    udp_port: u16,
-    /// Listen on this IP address on every machine, such as 0.0.0.0. [default: its own address]
-    #[arg(long, value_name = "IP")]
-    listen: Option<IpAddr>,
     /// Largest datagram, in bytes. Nodes send smaller ones if the network drops these.
     #[arg(long, default_value_t = 1400)]
     mtu: usize,
@@ -55,50 +52,6 @@ pub struct PlanArgs {
     /// file has a user (`chainring passwd`).
     #[arg(long)]
     without_passwords: bool,
-}
-
-/// A machine.
-#[derive(Clone, Debug)]
-struct Host {
-    name: String,
-    /// Without a port yet.
-    address: Address,
-}
-
-impl Host {
-    fn is_loopback(&self) -> bool {
-        let is_local_name = self.address.host().rsplit('.').next() == Some("localhost");
-        self.address.socket().map_or(is_local_name, |socket| socket.ip().is_loopback())
-    }
-}
-
-fn host(text: &str) -> Result<Host, String> {
-    let (name, address) = text.split_once('=').unwrap_or((text, text));
-    if text.contains(',') {
-        return Err("repeat --host for each machine".to_string());
-    }
-    if address.parse::<Address>().is_ok() {
-        return Err(format!(
-            "`{address}` has a port: set the ports for all machines with --udp-port and \
-             --resp-port"
-        ));
-    }
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
-    if name.is_empty() || !name.chars().all(is_plain) && name.parse::<IpAddr>().is_err() {
-        return Err(format!(
-            "`{name}` is not a valid machine name: use letters, digits, -, _ and ."
-        ));
-    }
-    let address = match address.parse::<IpAddr>() {
-        Ok(ip) if ip.is_unspecified() => {
-            return Err(format!("the others cannot send to {ip}: give the machine's own address"));
-        }
-        Ok(ip) => SocketAddr::new(ip, 0).into(),
-        Err(_) => format!("{address}:0")
-            .parse()
-            .map_err(|_| format!("`{address}` is neither a host name nor an IP address"))?,
-    };
-    Ok(Host { name: name.to_string(), address })
 }
 
 /// Prints the file, and to standard error what to do with it.
@@ -116,39 +69,22 @@ pub fn run(args: &PlanArgs) -> Result<ExitCode, String> {
 
 /// The cluster, and the text of its file.
 fn plan(args: &PlanArgs) -> Result<(Cluster, String), String> {
-    for (place, host) in args.hosts.iter().enumerate() {
-        if args.hosts[..place].iter().any(|other| other.name == host.name) {
-            return Err(format!("two machines are called {}: give each its own name", host.name));
-        }
-    }
-    if let Some(local) = args.hosts.iter().find(|host| host.is_loopback())
-        && let Some(remote) = args.hosts.iter().find(|host| !host.is_loopback())
-    {
-        return Err(format!(
-            "{} cannot reach {}, which is a loopback address: give that machine's own address",
-            remote.name,
-            local.address.host()
-        ));
-    }
+    let nodes = args.machines.nodes(args.nodes_per_host)?;
     let plan = Plan {
         protocol: args.protocol.into(),
         replicas: args.replicas,
         tokens: args.tokens,
-        nodes: Some(args.hosts.len() as u32), // as many as a command line holds
+        nodes: Some(nodes.len() as u32), // as many as a command line holds
         chains: args.chains,
         coordinators: args.coordinators.as_ref().and_then(|number| number.parse().ok()),
-        resp_port: None,
+        cluster_mode: args.cluster_mode,
+        ..Plan::default()
     };
     let mut cluster = plan.make()?;
     cluster.mtu = args.mtu;
     cluster.door.without_passwords = args.without_passwords;
-    let mut tuning = tuning_of_new(&cluster);
-    for (node, host) in cluster.nodes.iter_mut().zip(&args.hosts) {
-        let ports = [args.udp_port, args.resp_port];
-        let [udp, resp] = ports.map(|port| host.address.clone().with_port(port));
-        let mut addresses = Addresses::new(udp, resp);
-        [addresses.udp_listen, addresses.resp_listen] =
-            ports.map(|port| Some(SocketAddr::new(args.listen?, port)));
+    let mut tuning = plan.tuning(&cluster);
+    for (node, (_, addresses)) in cluster.nodes.iter_mut().zip(nodes) {
         tuning = tuning.with_addresses(node.id, addresses);
         node.dir = args.data.as_ref().map(|data| data.join(format!("node-{}", node.id)));
     }
@@ -161,22 +97,27 @@ fn plan(args: &PlanArgs) -> Result<(Cluster, String), String> {
 fn describe(args: &PlanArgs, text: &str) -> String {
     let me = crate::cli::me();
     let me = Path::new(&me).file_name().map_or("chainring".into(), |name| name.to_string_lossy());
-    let mut hosts = args.hosts.iter().enumerate();
+    let nodes = args.machines.nodes(args.nodes_per_host).unwrap_or_default();
+    let mut hosts = nodes.iter().map(|(name, _)| name);
+    let ports = |first: u16| match args.nodes_per_host {
+        1 => first.to_string(),
+        each => format!("{first} to {}", first.saturating_add(each - 1)),
+    };
     let mut said = format!(
         "# Use the same file on every machine. Nodes talk to each other on UDP {}; Redis clients \
          connect to TCP {}.\n",
-        args.udp_port, args.resp_port
+        ports(args.machines.udp_port),
+        ports(args.machines.resp_port)
     );
-    for (place, host) in args.hosts.iter().enumerate() {
+    for (place, name) in hosts.clone().enumerate() {
         let id = place + 1;
         said += &format!(
             "# on {}, once: {me} init --config {CLUSTER_FILE} --id {id}; then: {me} node --config {CLUSTER_FILE} --id \
              {id}\n",
-            host.name
+            name
         );
     }
-    if let [first, _, ..] = &args.hosts[..] {
-        let name = &first.name;
+    if let [(name, _), _, ..] = &nodes[..] {
         said += &format!(
             "# `init` on {name} also creates {KEY_FILE}, the cluster's secret: copy it to the \
              other machines, and nowhere else.\n"
@@ -184,7 +125,7 @@ fn describe(args: &PlanArgs, text: &str) -> String {
     }
     for (number, part) in text.split("[[node]]").enumerate() {
         if number > 0 {
-            let name = hosts.next().map_or("", |(_, host)| host.name.as_str());
+            let name = hosts.next().map_or("", String::as_str);
             said += &format!("[[node]] # {name}");
         }
         said += part;
@@ -208,6 +149,23 @@ mod tests {
         let args = Cli::try_parse_from(words).map_err(|error| error.to_string())?.plan;
         let (cluster, text) = plan(&args)?;
         Ok((cluster, describe(&args, &text)))
+    }
+
+    #[test]
+    fn each_chain_spans_the_zones_and_heads_are_on_different_machines() {
+        let host = |n: usize| format!("--host 10.0.0.{n} --zone {} ", ["a", "b", "c"][(n - 1) / 2]);
+        let machines = |options: String| {
+            let (cluster, _) = planned(&format!("chain --chains 2 {options}")).expect("a plan");
+            Vec::from_iter(cluster.nodes.iter().map(|it| it.udp.to_string().replace("10.0.0.", "")))
+                .join(" ")
+        };
+        assert_eq!(
+            machines((1..=6).map(host).collect()),
+            "1:7000 3:7000 5:7000 2:7000 4:7000 6:7000"
+        );
+        let shared = [1, 3, 5].map(host).concat() + "--nodes-per-host 2";
+        assert_eq!(machines(shared), "1:7000 3:7000 5:7000 3:7001 5:7001 1:7001");
+        assert!(planned("chain --host a --host b --zone a").unwrap_err().contains("once for each"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! `chainring move`: gives a node other addresses, in the cluster file and in all running nodes.
+//! `chainring move`: gives a node other addresses or a zone, in the file and in all running nodes.
 
 use crate::cli::common::Where;
 use crate::cli::common::file::explain;
@@ -11,7 +11,7 @@ use clap::{ArgGroup, Args};
 use std::process::ExitCode;
 
 /// The flags of which one has to be given.
-const TO: [&str; 4] = ["udp", "resp", "udp_listen", "resp_listen"];
+const TO: [&str; 5] = ["udp", "resp", "udp_listen", "resp_listen", "zone"];
 
 /// Which node moves, and where to.
 #[derive(Args, Debug)]
@@ -27,6 +27,9 @@ pub struct MoveArgs {
     resp: Option<Address>,
     #[command(flatten)]
     listen: Listen,
+    /// The zone of its machine. The node may keep running.
+    #[arg(long)]
+    zone: Option<String>,
     #[command(flatten)]
     cluster: Where,
 }
@@ -48,6 +51,8 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     }
     new.udp_listen = args.listen.udp_listen.or(new.udp_listen);
     new.resp_listen = args.listen.resp_listen.or(new.resp_listen);
+    let is_in_place = new == old;
+    new.zone = args.zone.clone().or(new.zone);
     if new.udp != old.udp && change.known.answers(id) {
         return Err(format!("node {id} is running at {}: stop it first", old.udp));
     }
@@ -55,6 +60,13 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     members.move_node(id, new.clone());
     let text = members.apply(&change.text).map_err(|why| format!("node {id} stays: {why}"))?;
     let told = change.commit(&text)?;
+    if let Some(zone) = args.zone.as_ref() {
+        say!("node {id} is in zone {zone}.");
+        if is_in_place {
+            say!("{}", spread(told));
+            return Ok(ExitCode::SUCCESS);
+        }
+    }
     say!("node {id} is at {} for other nodes, and at {} for clients.", new.udp, new.resp);
     say!("{}", spread(told));
     say!("Start it with this file: {} node --config {} --id {id}", me(), file.display());

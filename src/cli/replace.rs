@@ -29,6 +29,9 @@ pub struct ReplaceArgs {
     resp: Option<Address>,
     #[command(flatten)]
     listen: Listen,
+    /// The zone of the new node's machine. [default: that of the lost node]
+    #[arg(long)]
+    zone: Option<String>,
     #[command(flatten)]
     cluster: Where,
 }
@@ -77,7 +80,13 @@ fn newcomer(
         resp_listen: args.listen.resp_listen.or(old.resp_listen.filter(|_| resp.is_none())),
     };
     let udp = args.udp.clone().or(Some(old.udp));
-    Ok(Newcomer { chain: None, udp, resp: resp.or(Some(old.resp)), listen })
+    Ok(Newcomer {
+        chain: None,
+        udp,
+        resp: resp.or(Some(old.resp)),
+        listen,
+        zone: args.zone.clone().or(old.zone),
+    })
 }
 
 /// Adds a node to the lost one's chain, and forgets the lost one, in one change of the file.

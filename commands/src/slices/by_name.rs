@@ -33,6 +33,11 @@ pub fn list_start(pattern: &[u8], after: Option<&[u8]>) -> Vec<u8> {
     after.filter(covers).map_or_else(start, Vec::from)
 }
 
+/// Returns the name after which a position stands, of which a long one is cut short.
+pub(crate) fn name_in(position: &[u8]) -> &[u8] {
+    position.get(3..).unwrap_or_default()
+}
+
 /// Finds what all keys that match a pattern start with.
 pub(crate) fn prefix_of(pattern: &[u8]) -> &[u8] {
     ordered(pattern.split(|byte| br"*?[\".contains(byte)).next().unwrap_or_default())

@@ -1,10 +1,14 @@
 //! Pins the bytes of runs, of their answers, and of the messages in a log entry.
 
 use crate::answer;
-use crate::codec::Reader;
+use crate::codec::{Reader, to_bincode};
 use crate::golden::{Lines, variants};
 use crate::limits::Limits;
+use crate::move_state::step::{self, Report, Step};
+use crate::move_state::{Mode, Orders, Outcome, Ownership, Plan, Position, Progress, Role, Route};
+use crate::move_state::{NotesEnd, Split, Status};
 use crate::run::{Item, Run};
+use crate::shard_map::{Base, Hashing, Selection, ShardMap};
 use crate::tracking::{Change, Tag};
 use crate::{
     Answer, Answers, Blocked, Header, MemoryRows, Message, MessageKind, Page, Placement, Rights,
@@ -24,6 +28,8 @@ const LIMITS: Limits = Limits {
 
 const TAG: Tag = Tag { tracker: 300, reply: Some(5), no_loop: true };
 
+const BASE: Base = Base { chains: 3, hashing: Hashing::Slot };
+
 /// The words of all sample commands.
 const WORDS: [&[u8]; 2] = [b"GET", b"key"];
 
@@ -38,6 +44,7 @@ fn bytes_are_what_they_were() {
     items(&mut lines);
     answers(&mut lines);
     messages(&mut lines);
+    moves(&mut lines);
     lines.assert_pinned("runs");
 }
 
@@ -58,6 +65,7 @@ fn headers(lines: &mut Lines, level: u32, plain: &Header<'static>) {
     add("over_memory", |it| it.over_memory = true);
     add("seed", |it| it.seed = 300);
     add("home", |it| it.home = Some((Placement { chains: 3, hash_tags: true }, 2)));
+    add("route", |it| it.route = Some(Route { number: 300, chain: 2, base: BASE }));
     add("may_read", |it| it.rights.may_read = false);
     add("may_write", |it| it.rights.may_write = false);
     add("is_admin", |it| it.rights.is_admin = false);
@@ -120,6 +128,7 @@ fn items(lines: &mut Lines) {
         Keyspace: Of::Keyspace;
         Signal: Of::Signal(b"signal");
         Index: Of::Index;
+        Step: Of::Step(Step::Erase.into());
     }
     let mut run = RunWriter::without_header();
     run.script(b"script");
@@ -163,6 +172,7 @@ fn write(run: &mut RunWriter, item: &Item) {
         Item::Keyspace => run.keyspace(),
         Item::Signal(content) => run.signal(content),
         Item::Index => run.index(),
+        Item::Step(ref step) => run.step(step),
     }
 }
 
@@ -177,6 +187,8 @@ fn answers(lines: &mut Lines) {
         NeedsWrite: Of::NeedsWrite;
         Blocked: Of::Blocked(blocked(None)), Of::Blocked(blocked(Some(WORDS.into())));
         TooLarge: Of::TooLarge;
+        Moved: Of::Moved(b"map");
+        Report: Of::Report(b"report");
     }
 }
 
@@ -194,6 +206,8 @@ fn answer(sample: &Answer) -> Vec<u8> {
             answer::put_blocked(&mut out, *timeout_ms, on_timeout, &owned(keys), &words);
         }
         Answer::TooLarge => answer::put_too_large(&mut out),
+        Answer::Moved(map) => answer::put_moved(&mut out, map),
+        Answer::Report(report) => answer::put_report(&mut out, report),
     }
     assert!(Answers::new(&out).eq([sample.clone()]), "{sample:?}");
     out
@@ -222,4 +236,77 @@ fn messages(lines: &mut Lines) {
         Start: Of::Start(key());
         All: Of::All;
     }
+}
+
+/// Adds the steps of a move, and the rows that it stores.
+fn moves(lines: &mut Lines) {
+    let keys = Selection { db: Some(3), prefix: b"key".into(), slots: (5, 300) };
+    let after = ShardMap::new(BASE).after_move(7, &keys, 0, 1).unwrap();
+    let (map, mode) = (after.clone(), Mode::Move);
+    let plan = Plan { follows: 5, source: 0, target: 1, keys, after, mode, watch_ms: 300 };
+    let seen = NotesEnd { next: 9, hash: 300 };
+    let at = Position { note: 8, item: 2, row: Some(b"p1".into()), seen };
+    let (from, to, records) = (at.clone(), Position::default(), b"records".to_vec());
+    let page =
+        step::Page { number: 7, from, to, is_last: true, is_sealed: false, time: Some(5), records };
+    let encode = |step: &Step| item(&Item::Step(step.clone().into()));
+    variants! { lines.add(encode), Step as "Step",
+        Status: Of::Status;
+        Order: Of::Order(5, plan.clone());
+        EndOrder: Of::EndOrder(7);
+        Begin: Of::Begin(plan.clone());
+        Advance: Of::Advance(7, at.clone());
+        Read: Of::Read(7, at.clone());
+        Seal: Of::Seal(7, at.clone());
+        Cancel: Of::Cancel(7, Outcome::Cancelled);
+        Finish: Of::Finish(7, [[2, 1]; 16].into());
+        Reclaim: Of::Reclaim(7);
+        Open: Of::Open(plan.clone());
+        Apply: Of::Apply(page.clone());
+        Discard: Of::Discard(7, Some(at.clone()));
+        Erase: Of::Erase;
+        Adopt: Of::Adopt(map.clone());
+        Close: Of::Close;
+    }
+    variants! { lines.add(to_bincode), Role as "Role",
+        Idle: Of::Idle;
+        Sending: Of::Sending(plan.clone());
+        Sealed: Of::Sealed(plan.clone(), map.clone());
+        Receiving: Of::Receiving(plan.clone());
+        Erasing: Of::Erasing(Some(plan.keys.clone()));
+        Closed: Of::Closed;
+    }
+    variants! { lines.add(to_bincode), Outcome as "Outcome",
+        Moved: Of::Moved;
+        Checked: Of::Checked;
+        Cancelled: Of::Cancelled;
+        Split: Of::Split;
+        Backlog: Of::Backlog;
+        NoSpace: Of::NoSpace;
+        Refused: Of::Refused;
+    }
+    lines.add("Mode", &to_bincode(&[Mode::Check, Mode::Move, Mode::Force]));
+    lines.add("Hashing", &to_bincode(&[Hashing::Key, Hashing::Tag, Hashing::Slot]));
+    let split = Split { command: "RENAME".into(), stays: "b".into(), moves: "a".into() };
+    let progress = Progress {
+        began: Some(1),
+        walk: crate::move_state::Walk { db: 2, after: Some(b"key".into()) },
+        found: 3,
+        first_note: 4,
+        end: seen,
+        note_bytes: 5,
+        position: at,
+        copied_bytes: 6,
+        foreign: [[8, 7]; 16],
+        splits: 9,
+        examples: vec![split],
+        outcome: Some(Outcome::Split),
+    };
+    let ownership = Ownership { chain: 1, map, last: 7, role: Role::Idle };
+    let orders = Orders { last: 7, open: Some(plan) };
+    let status =
+        Status { ownership, progress, orders, keys: 300, is_importing: true, is_full: false };
+    let report = Report { status, page: Some(page) };
+    assert_eq!(Report::decode(&report.encode()).as_ref(), Some(&report));
+    lines.add("Report", &report.encode());
 }

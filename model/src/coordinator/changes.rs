@@ -39,6 +39,14 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self
     }
 
+    /// Makes the coordinator propose views whose copies are in different zones. It still votes for
+    /// any view that is allowed.
+    #[doc(hidden)]
+    pub fn spreading_over(mut self, zones: super::Zones) -> Self {
+        self.zones = zones;
+        self
+    }
+
     /// Returns whether the set of coordinators may change.
     #[doc(hidden)]
     pub fn is_reconfigurable(&self) -> bool {
@@ -83,7 +91,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         let view = &state.decided;
         let mut of_members = state.reports.clone();
         of_members.retain(|_, report| V::requested(report).is_none());
-        view.next_keeping(copies, &state.suspects, &of_members).or_else(|| {
+        let usual = view.next_keeping(copies, &state.suspects, &of_members);
+        view.next_spread(usual, &self.zones, &of_members).or_else(|| {
             let requests = state.reports.values().filter_map(V::requested);
             let mut current = requests.filter(|(epoch, _)| *epoch == view.epoch());
             current.find_map(|(_, wanted)| changed(view, wanted))

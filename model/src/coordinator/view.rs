@@ -5,6 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::hash::Hash;
 
+/// The zone of each member, as a number. The members of a zone may fail together.
+#[doc(hidden)]
+pub type Zones = BTreeMap<Id, u32>;
+
 /// The membership of one epoch. Coordinators decide a sequence of views, and know a protocol only
 /// through this trait.
 pub trait View: Clone + Debug + Eq + Hash + Ord {
@@ -53,6 +57,17 @@ pub trait View: Clone + Debug + Eq + Hash + Ord {
         reports: &BTreeMap<Id, Self::Report>,
     ) -> Option<Self> {
         self.next(suspects, reports)
+    }
+
+    /// Changes the `usual` choice of the next view, so that copies are in different zones.
+    #[doc(hidden)]
+    fn next_spread(
+        &self,
+        usual: Option<Self>,
+        _zones: &Zones,
+        _reports: &BTreeMap<Id, Self::Report>,
+    ) -> Option<Self> {
+        usual
     }
 
     /// Returns whether `next` keeps enough members: it removes none, or leaves at least `_copies`,

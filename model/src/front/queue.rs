@@ -94,6 +94,11 @@ impl<T: Command> Queue<T> {
         self.in_flight > 0 && !self.is_logged
     }
 
+    /// Returns whether no command is in flight or parked.
+    pub fn is_at_rest(&self) -> bool {
+        self.in_flight == 0 && !self.first.is_parked
+    }
+
     /// Appends a command.
     pub fn push(&mut self, command: T) {
         self.commands.push_back(command);
@@ -322,9 +327,10 @@ mod tests {
         assert_eq!((answer(queue, Answer::NeedsWrite), send(queue)), (None, POP));
         for (skips_read, run) in [(true, POP), (false, read(1))] {
             assert_eq!((answer(queue, Answer::Blocked), send(queue)), (None, None));
-            assert_eq!(queue.clone().cancel(), Some('p'));
+            assert_eq!((queue.clone().cancel(), queue.is_at_rest()), (Some('p'), false));
             queue.wake(skips_read);
-            assert_eq!((send(queue), queue.cancel()), (run, None));
+            assert!(queue.is_at_rest());
+            assert_eq!((send(queue), queue.cancel(), queue.is_at_rest()), (run, None, false));
         }
         answer(queue, Answer::NeedsWrite);
         assert_eq!([queue.cancel(), queue.cancel()], [Some('p'), None]);

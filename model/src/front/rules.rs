@@ -40,6 +40,10 @@ pub enum Rule {
     BarrierNeedsLease,
     /// A subscription that starts immediately gets no messages from entries already in the log.
     BarrierFilters,
+    /// A connection with unanswered commands keeps its map of the keys.
+    MapStays,
+    /// Commands change their queues only while none is in flight.
+    SwitchWaits,
 }
 
 /// The set of enabled rules. By default, all rules are enabled.

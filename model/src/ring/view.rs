@@ -56,6 +56,7 @@
 //! gateways that have not heard of it either.
 
 mod policy;
+mod zones;
 
 use super::place::{Ring, Span, is_majority};
 use serde::{Deserialize, Serialize};

@@ -48,12 +48,7 @@ pub(super) fn file(file: &File, length: usize, names: &Names) -> Result<(), Mist
                 .to_string();
         return Err((bytes.span(), what));
     }
-    if let Some(tags) = &file.hash_tags
-        && file.protocol == Protocol::Ring
-    {
-        let what = "hash-tags applies only to chains, and this cluster is a ring: remove the line";
-        return Err((tags.span(), what.to_string()));
-    }
+    placement(file)?;
     if let Some(sealed) = &file.sealed
         && !sealed.get_ref()
         && let Some(node) = file.node.iter().find(|node| !node.get_ref().udp.ip().is_loopback())
@@ -103,6 +98,26 @@ pub(super) fn file(file: &File, length: usize, names: &Names) -> Result<(), Mist
         one_ring(file.protocol, node.get_ref(), names).map_err(|what| (node.span(), what))?;
     }
     chains(&file.node, file.given_out.is_some(), names)
+}
+
+/// Checks the keys that say how keys are spread over chains.
+fn placement(file: &File) -> Result<(), Mistake> {
+    let File { hash_tags, hash_slots, cluster_mode, .. } = file;
+    let keys =
+        [("hash-tags", hash_tags), ("hash-slots", hash_slots), ("cluster-mode", cluster_mode)];
+    let mut given = keys.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?)));
+    if let Some((name, value)) = given.next().filter(|_| file.protocol == Protocol::Ring) {
+        let what =
+            format!("{name} applies only to chains, and this cluster is a ring: remove the line");
+        return Err((value.span(), what));
+    }
+    match (hash_tags, hash_slots) {
+        (Some(tags), Some(slots)) if *slots.get_ref() => {
+            let what = "hash-tags cannot be set together with hash-slots: remove the newer line";
+            Err((tags.span(), what.to_string()))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Checks that every chain can keep `min-copies` copies.
@@ -198,6 +213,13 @@ impl Seen {
                  own address and a port. To listen on every interface, add `udp-listen`"
             ));
         }
+        let is_letter = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
+        let is_name = |zone: &String| (1..=63).contains(&zone.len()) && zone.chars().all(is_letter);
+        if !addresses.zone.as_ref().is_none_or(is_name) {
+            return Err(format!(
+                "the zone of node {id} must have 1 to 63 letters, digits, `-`, `_` or `.`"
+            ));
+        }
         let is_announced = resp.socket().is_none() || resp_listen.is_some();
         let ports = [udp_listen, resp_listen].map(|listen| listen.map(|it| it.port()));
         if ports.contains(&Some(0)) || is_announced && resp.port() == 0 {
@@ -234,6 +256,8 @@ fn instead(address: &Address, udp: &Address) -> String {
 /// Checks the rules that span several nodes.
 fn chains(nodes: &[Spanned<NodeTable>], has_forgotten: bool, names: &Names) -> Result<(), Mistake> {
     let chains = nodes.iter().map(|node| node.get_ref().chain).max().unwrap_or(0);
+    let gateways = nodes.iter().map(|node| node.get_ref().gateway.iter().count()).max();
+    let first_chains = gateways.unwrap_or(1).clamp(1, chains.max(1) as usize);
     for node in nodes {
         let NodeConfig { id, chain, gateway, door, .. } = &node.get_ref().node;
         if *chain == 0 {
@@ -242,9 +266,10 @@ fn chains(nodes: &[Spanned<NodeTable>], has_forgotten: bool, names: &Names) -> R
         }
         for (role, actors) in [("gateway", gateway), (names.written("listener"), door)] {
             let count = actors.iter().count();
-            if count != chains as usize {
+            if count != first_chains {
                 let what = format!(
-                    "node {id} needs one {role} id for each chain ({chains}), but has {count}"
+                    "node {id} needs one {role} id for each chain ({first_chains}), but has \
+                     {count}. A running cluster gets another chain by `chainring chains add`"
                 );
                 return Err((node.span(), what));
             }

@@ -30,7 +30,8 @@ impl Cluster {
     /// Whether a chain has coordinators, although all that it began with may be forgotten.
     pub fn has_coordinators(&self, chain: u32) -> bool {
         // Nodes join and are forgotten only where there are coordinators.
-        let has_changed = self.chains().count() == 1 || self.nodes_of(chain).any(|it| it.joins);
+        let is_only = (self.first_chains(), chain) == (1, 1);
+        let has_changed = is_only || self.nodes_of(chain).any(|it| it.joins);
         !self.coordinators(chain).is_empty() || self.has_forgotten() && has_changed
     }
 
@@ -59,7 +60,8 @@ impl Cluster {
     /// from the first view, this is a placeholder of epoch 0 that serves nothing and only names the
     /// coordinators to ask.
     pub(crate) fn starting_view(&self, chain: u32) -> chain::View {
-        if !self.has_forgotten() || !self.has_coordinators(chain) {
+        let is_newer = self.nodes_of(chain).all(|node| node.id > self.given_out.node);
+        if !self.has_forgotten() || is_newer && chain > 1 || !self.has_coordinators(chain) {
             return self.first_view(chain);
         }
         chain::View::new(0, Vec::new()).decided_by(self.coordinator_actors(chain))

@@ -1,10 +1,15 @@
 //! Adds nodes to the file of a running cluster, and forgets them.
 
-use super::{Cluster, ConfigError, GivenOut, NodeConfig, Protocol};
+use super::{Cluster, ConfigError, GivenOut, NodeConfig, Protocol, UNRESOLVED};
 use serde::Serialize;
 use stateright::actor::Id;
 use std::net::SocketAddr;
 use std::path::Path;
+
+/// Why a file with more or fewer `gateway` ids for each node is refused.
+pub(crate) const OTHER_CHAINS: &str = "the number of `gateway` ids of each node differs from the \
+    number of chains that the cluster was created with. That would look for keys in the wrong \
+    chain: restore the file, and add a chain with `chainring chains add`";
 
 /// The differences between a cluster file and a newer version of it.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -35,9 +40,12 @@ impl Cluster {
     ) -> Result<NodeConfig, String> {
         let shortest = || self.chains().min_by_key(|chain| self.nodes_of(*chain).count());
         let chain = chain.or_else(shortest).unwrap_or(1);
-        let chains = self.chains().count() as u32; // as many as some node has a gateway for
+        let chains = self.chains().count() as u32;
         if !(1..=chains).contains(&chain) {
-            return Err(format!("there is no chain {chain}; the cluster has {chains}"));
+            return Err(format!(
+                "there is no chain {chain}; the cluster has {chains}. `chainring chains add` \
+                 adds one"
+            ));
         }
         if !self.has_coordinators(chain) {
             return Err(format!(
@@ -45,7 +53,18 @@ impl Cluster {
                 self.name_of(chain)
             ));
         }
-        let GivenOut { node: highest, actor } = self.highest();
+        Ok(NodeConfig { udp, resp, ..self.unused_node(chain, base, gap)? })
+    }
+
+    /// Builds a joining node with unused ids and without addresses. The id after its last client
+    /// listener's is unused too.
+    pub(super) fn unused_node(
+        &self,
+        chain: u32,
+        base: &Path,
+        gap: u32,
+    ) -> Result<NodeConfig, String> {
+        let (GivenOut { node: highest, actor }, chains) = (self.highest(), self.first_chains());
         let next = actor.checked_add(1).and_then(|next| next.checked_add(gap));
         let last = next.and_then(|next| next.checked_add(2 * chains + 1));
         let (Some(next), Some(_)) = (next, last) else {
@@ -62,8 +81,8 @@ impl Cluster {
         let node = |id| NodeConfig {
             id,
             chain,
-            udp,
-            resp,
+            udp: UNRESOLVED,
+            resp: UNRESOLVED,
             replica: next,
             gateway: (0..chains).map(|chain| next + 1 + chain).collect(),
             door: (0..chains).map(|chain| next + 1 + chains + chain).collect(),
@@ -88,7 +107,7 @@ impl Cluster {
     /// Returns whether an unknown member may be in a newer copy of this file. Ids only grow, so a
     /// new node's are above all that the cluster began with.
     pub(crate) fn may_come_to_know(&self, member: Id) -> bool {
-        let first = self.nodes.iter().filter(|node| !node.joins);
+        let first = self.nodes.iter().filter(|it| !it.joins && it.chain <= self.first_chains());
         first.flat_map(ids).all(|id| usize::from(member) > id as usize)
     }
 
@@ -145,10 +164,14 @@ impl Cluster {
             ..newer.clone()
         };
         let then = Cluster { nodes: stays.into_iter().cloned().collect(), ..self.clone() };
+        if newer.first_chains() != self.first_chains() {
+            return Err(OTHER_CHAINS.to_string());
+        }
         if same != then {
             return Err(difference(&then.nodes, &same.nodes));
         }
-        if let Some(node) = added.iter().find(|node| !node.joins) {
+        let is_of_new_chain = |node: &NodeConfig| then.nodes_of(node.chain).next().is_none();
+        if let Some(node) = added.iter().find(|node| !node.joins && !is_of_new_chain(node)) {
             return Err(format!("node {} is new, but is not marked `joins = true`", node.id));
         }
         let owned = |nodes: Vec<&NodeConfig>| nodes.into_iter().cloned().collect();
@@ -185,24 +208,24 @@ impl Cluster {
         let cluster = Self::parse(text).map_err(said)?;
         let node = cluster.node(id).map_err(said)?;
         let copies = cluster.copies_without(node)?;
-        let mut file: toml_edit::DocumentMut = text.parse().map_err(said)?;
-        let tables = file.get_mut("node").and_then(toml_edit::Item::as_array_of_tables_mut);
-        let tables = tables.ok_or(
-            "the cluster file must list its nodes as [[node]] tables for this command to edit it",
-        )?;
-        tables.retain(|table| number(table) != Some(id.into()));
-        let highest = cluster.highest();
-        let mut given_out = toml_edit::Table::new();
-        given_out.insert("node", toml_edit::value(i64::from(highest.node)));
-        given_out.insert("actor", toml_edit::value(i64::from(highest.actor)));
-        let name = if file.contains_key("highest-ids") { "highest-ids" } else { "given-out" };
-        file.insert(name, toml_edit::Item::Table(given_out));
+        let mut file = without_nodes(text, &[id])?;
+        cluster.record_highest_ids(&mut file);
         if let Some(copies) = copies {
             file.insert("min-copies", toml_edit::value(copies as i64));
         }
         let text = file.to_string();
         Self::parse(&text).map_err(said)?;
         Ok(text)
+    }
+
+    /// Writes the highest ids into a file, so that those of its forgotten nodes stay unused.
+    pub(super) fn record_highest_ids(&self, file: &mut toml_edit::DocumentMut) {
+        let highest = self.highest();
+        let mut given_out = toml_edit::Table::new();
+        given_out.insert("node", toml_edit::value(i64::from(highest.node)));
+        given_out.insert("actor", toml_edit::value(i64::from(highest.actor)));
+        let name = if file.contains_key("highest-ids") { "highest-ids" } else { "given-out" };
+        file.insert(name, toml_edit::Item::Table(given_out));
     }
 
     /// The `min-copies` that the file must state once it has forgotten a node, if any.
@@ -250,6 +273,17 @@ impl Cluster {
     }
 }
 
+/// Takes nodes' tables out of the text of a cluster file. The result is not checked.
+pub(crate) fn without_nodes(text: &str, ids: &[u32]) -> Result<toml_edit::DocumentMut, String> {
+    let mut file: toml_edit::DocumentMut = text.parse().map_err(said)?;
+    let tables = file.get_mut("node").and_then(toml_edit::Item::as_array_of_tables_mut);
+    let tables = tables.ok_or(
+        "the cluster file must list its nodes as [[node]] tables for this command to edit it",
+    )?;
+    tables.retain(|table| ids.iter().all(|id| number(table) != Some((*id).into())));
+    Ok(file)
+}
+
 /// Describes how the nodes that both files have differ between them.
 fn difference(nodes: &[NodeConfig], newer: &[NodeConfig]) -> String {
     let differ: Vec<_> = nodes.iter().filter(|node| !newer.contains(node)).collect();
@@ -273,7 +307,7 @@ fn difference(nodes: &[NodeConfig], newer: &[NodeConfig]) -> String {
     }
 }
 
-fn said(error: impl std::fmt::Display) -> String {
+pub(super) fn said(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 

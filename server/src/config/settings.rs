@@ -6,6 +6,7 @@
 //! also part of [`Cluster::wire_number`].
 
 use super::{Cluster, Protocol};
+use chainring_commands::shard_map::Hashing;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -29,12 +30,14 @@ impl Cluster {
         settings
     }
 
-    /// Like [`settings`](Self::settings), for a node that may place keys by [hash
-    /// tags](super::Tuning::hash_tags).
-    pub(crate) fn settings_with(&self, hash_tags: bool) -> Settings {
+    /// Like [`settings`](Self::settings), for a node that places keys in this way.
+    pub(crate) fn settings_with(&self, hashing: Hashing) -> Settings {
         let mut settings = self.settings();
-        if self.chains().count() > 1 {
-            settings.insert("hash-tags".to_string(), hash_tags.to_string());
+        if self.first_chains() > 1 {
+            settings.insert("hash-tags".to_string(), (hashing == Hashing::Tag).to_string());
+        }
+        if hashing == Hashing::Slot {
+            settings.insert("hash-slots".to_string(), true.to_string());
         }
         settings
     }
@@ -58,8 +61,8 @@ impl Cluster {
 
 /// Returns the name of a per-chain setting.
 fn of_chain(cluster: &Cluster, name: &str, chain: u32) -> String {
-    match cluster.chains().count() {
-        1 => name.to_string(),
+    match (cluster.first_chains(), chain) {
+        (1, 1) => name.to_string(),
         _ => format!("{name} of chain {chain}"),
     }
 }

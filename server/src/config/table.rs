@@ -24,6 +24,8 @@ pub struct Addresses {
     pub udp_listen: Option<SocketAddr>,
     /// Where it listens for clients, if not at `resp`.
     pub resp_listen: Option<SocketAddr>,
+    /// The zone of its machine: a name for the nodes that may fail together.
+    pub zone: Option<String>,
     /// How often the addresses were changed. When two tables of a node are merged, the higher count
     /// wins.
     pub moves: u32,
@@ -32,7 +34,7 @@ pub struct Addresses {
 impl Addresses {
     /// Creates the addresses of a node that listens where it is reached.
     pub fn new(udp: Address, resp: Address) -> Self {
-        Addresses { udp, resp, udp_listen: None, resp_listen: None, moves: 0 }
+        Addresses { udp, resp, udp_listen: None, resp_listen: None, zone: None, moves: 0 }
     }
 
     /// Returns the addresses in a [`NodeConfig`].
@@ -43,11 +45,12 @@ impl Addresses {
     /// Writes them into a node's table, and keeps its other lines and its comments.
     pub(crate) fn write(&self, table: &mut toml_edit::Table) {
         let text = |socket: SocketAddr| socket.to_string().into();
-        let values: [(_, Option<toml_edit::Value>); 5] = [
+        let values: [(_, Option<toml_edit::Value>); 6] = [
             ("udp", Some(self.udp.to_string().into())),
             ("resp", Some(self.resp.to_string().into())),
             ("udp-listen", self.udp_listen.map(text)),
             ("resp-listen", self.resp_listen.map(text)),
+            ("zone", self.zone.as_deref().map(Into::into)),
             ("moves", (self.moves > 0).then(|| i64::from(self.moves).into())),
         ];
         for (key, value) in values {
@@ -124,6 +127,7 @@ struct Written {
     resp: Address,
     udp_listen: Option<SocketAddr>,
     resp_listen: Option<SocketAddr>,
+    zone: Option<String>,
     moves: Option<u32>,
     replica: u32,
     gateway: PerChain,
@@ -158,7 +162,7 @@ impl From<Written> for NodeTable {
         let moves = it.moves.unwrap_or(0);
         NodeTable::new(
             &node,
-            Addresses { udp: it.udp, resp: it.resp, udp_listen, resp_listen, moves },
+            Addresses { udp: it.udp, resp: it.resp, udp_listen, resp_listen, zone: it.zone, moves },
         )
     }
 }
@@ -172,6 +176,7 @@ impl From<NodeTable> for Written {
             resp: addresses.resp,
             udp_listen: addresses.udp_listen,
             resp_listen: addresses.resp_listen,
+            zone: addresses.zone,
             moves: Some(addresses.moves).filter(|moves| *moves > 0),
             replica: node.replica,
             gateway: node.gateway,

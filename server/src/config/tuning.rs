@@ -5,6 +5,7 @@ use super::{
 };
 use crate::resp::DEADLINE;
 use chainring_commands::limits::Memory;
+use chainring_commands::shard_map::Hashing;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -47,6 +48,8 @@ pub struct Tuning {
     /// In milliseconds.
     busy: Option<u32>,
     hash_tags: Option<bool>,
+    pub(super) hash_slots: Option<bool>,
+    pub(super) cluster_mode: Option<bool>,
     pub(crate) answer_as_redis: Option<bool>,
     /// In bytes.
     socket_buffer: Option<u32>,
@@ -70,6 +73,8 @@ impl Tuning {
         let File {
             timeouts,
             hash_tags,
+            hash_slots,
+            cluster_mode,
             answer_as_redis,
             socket_buffer,
             limits,
@@ -89,6 +94,8 @@ impl Tuning {
             deadline,
             busy,
             hash_tags: hash_tags.map(toml::Spanned::into_inner),
+            hash_slots: hash_slots.map(toml::Spanned::into_inner),
+            cluster_mode: cluster_mode.map(toml::Spanned::into_inner),
             socket_buffer: socket_buffer.map(toml::Spanned::into_inner),
             addresses,
             answer_as_redis,
@@ -163,6 +170,27 @@ impl Tuning {
         self
     }
 
+    /// Sets `hash-slots` and `cluster-mode`, for a new cluster whose clients spread their load.
+    #[must_use]
+    pub fn with_cluster_mode(mut self) -> Self {
+        (self.hash_tags, self.hash_slots, self.cluster_mode) = (None, Some(true), Some(true));
+        self
+    }
+
+    /// Returns whether `cluster-mode` is set.
+    pub fn has_cluster_mode(&self) -> bool {
+        self.cluster_mode == Some(true)
+    }
+
+    /// Returns how the file says that keys are spread over the first chains, if it does.
+    #[doc(hidden)]
+    pub fn hashing(&self) -> Option<Hashing> {
+        match (self.hash_slots, self.hash_tags) {
+            (Some(true), _) => Some(Hashing::Slot),
+            (_, tags) => tags.map(|tags| if tags { Hashing::Tag } else { Hashing::Key }),
+        }
+    }
+
     /// Makes the node send spans of one operation in `one_in` to the OpenTelemetry collector at
     /// `url`, as OTLP over HTTP. The cluster file has no key for this.
     ///
@@ -205,7 +233,7 @@ impl Tuning {
     }
 
     /// Lists the settings that a node reads only at its start, and whether a `file` changes each.
-    pub(crate) fn changes(&self, file: &Tuning) -> [(&'static str, bool); 6] {
+    pub(crate) fn changes(&self, file: &Tuning) -> [(&'static str, bool); 7] {
         // A key that the file omits is no change: an embedding program may have set it.
         let differs = |own, new: Option<u32>| new.is_some() && own != new;
         [
@@ -214,6 +242,7 @@ impl Tuning {
             ("`busy`", self.busy() != file.busy()),
             ("`http`", file.http.is_some() && self.http != file.http),
             ("`answer-as-redis`", self.answer_as_redis != file.answer_as_redis),
+            ("`cluster-mode`", self.cluster_mode != file.cluster_mode),
             ("[limits]", self.limits.unwrap_or_default() != file.limits.unwrap_or_default()),
         ]
     }

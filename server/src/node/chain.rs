@@ -17,7 +17,7 @@ use chainring_model::chain::{
     ChainActor, ChainState, Gateway, GatewayState, Key, Msg, Nested, Reads, Replica, ReplicaState,
     Row, Timer, View,
 };
-use chainring_model::coordinator::{self, Coordinator};
+use chainring_model::coordinator::{self, Coordinator, Zones};
 use chainring_model::encoding::{Route, print_decoded};
 use chainring_model::kv::{self, Op, OpId};
 use chainring_model::session::Sessions;
@@ -49,7 +49,7 @@ impl Protocol for ChainProtocol {
     /// a key listing.
     type Page = std::convert::Infallible;
 
-    fn actor(of: &ActorConfig, cluster: &Cluster, node: &NodeConfig) -> Self::Actor {
+    fn actor(of: &ActorConfig, (cluster, _): (&Cluster, &Zones), node: &NodeConfig) -> Self::Actor {
         let mut timeouts = cluster.timeouts.of_chain();
         timeouts.deadline = Some(of.deadline);
         let chain = of.chain;
@@ -58,7 +58,7 @@ impl Protocol for ChainProtocol {
             // `Role::Member` never occurs: a chain's cluster file is rejected if it configures the
             // ring's failure detector.
             Role::Replica | Role::Member => {
-                let client = node.doors().zip(cluster.chains()).find(|(_, its)| *its == chain);
+                let client = cluster.gateways_of(node).nth(chain as usize - 1);
                 let mut replica = actors.executing(&Redis).replica();
                 // Traces up to 0.1.9 record no memory, and replay with the replica's defaults.
                 if let Some(memory) = of.memory {
@@ -66,7 +66,7 @@ impl Protocol for ChainProtocol {
                         replica.window_bytes(memory.window_bytes()).changes_bytes(CHANGES_BYTES);
                 }
                 ChainActor::Replica(
-                    client.into_iter().fold(replica, |it, (client, _)| it.telling(client)),
+                    client.into_iter().fold(replica, |it, (_, client)| it.telling(client)),
                 )
             }
             Role::Coordinator => {

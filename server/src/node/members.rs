@@ -65,6 +65,8 @@ struct State {
     /// Whether this node's store is confirmed to be its first, rather than a replacement for lost
     /// data.
     is_confirmed: bool,
+    /// Whether a peer was created with another number of chains than this node's file says.
+    has_other_chains: bool,
     /// For each peer, whether its last response listed this node's current store, another store or
     /// none.
     records: BTreeMap<u32, Record>,
@@ -97,6 +99,7 @@ impl Membership {
             unlearned: None,
             unsaved: None,
             is_confirmed: !(cluster.sealed && dir.join(UNCONFIRMED).exists()),
+            has_other_chains: false,
             records: BTreeMap::new(),
             check: None,
         };
@@ -153,6 +156,11 @@ impl Membership {
             return Some(self.announced.clone());
         }
         self.lock().known.addresses(id).cloned()
+    }
+
+    /// Returns a node's zone, which may change while it runs.
+    pub fn zone(&self, id: u32) -> Option<String> {
+        self.lock().known.addresses(id)?.zone.clone()
     }
 
     /// See [`Members::digest`].
@@ -221,7 +229,7 @@ impl Membership {
         let older = self.cluster();
         let Changes { added, forgotten } = comparable(&older).changes(&comparable(&newer))?;
         for node in &forgotten {
-            node.actors().for_each(|actor| self.book.remove(actor));
+            older.actors_of(node).for_each(|actor| self.book.remove(actor));
             info!(node = node.id, "a node was removed from the cluster");
         }
         for node in &added {
@@ -243,12 +251,13 @@ impl Membership {
     /// Installs `cluster` as the current node list, with resolved addresses, and updates the
     /// transport's address book.
     fn enter(&self, state: &State, mut cluster: Cluster) {
+        let all = cluster.clone();
         for node in &mut cluster.nodes {
             let written = state.known.addresses(node.id).map(|addresses| &addresses.udp);
             let resolved = || state.resolved.get(written?)?.clone().ok();
             let own = (node.id == self.own.id).then_some(self.own.udp);
             let udp = own.or_else(|| written?.socket()).or_else(resolved);
-            for actor in node.actors().filter(|actor| self.book.address(*actor) != udp) {
+            for actor in all.actors_of(node).filter(|actor| self.book.address(*actor) != udp) {
                 match udp {
                     Some(udp) => self.book.insert(actor, udp),
                     None => self.book.remove(actor),
@@ -281,7 +290,7 @@ impl Membership {
         health.warnings.extend(state.resolved.values().filter_map(|found| found.clone().err()));
         health.warnings.extend(state.unlearned.iter().chain(&state.unsaved).cloned());
         if let Some(mut written) = state.known.addresses(self.own.id).cloned() {
-            written.moves = self.announced.moves;
+            (written.moves, written.zone) = (self.announced.moves, self.announced.zone.clone());
             if written != self.announced {
                 let why = "its addresses have changed, which takes effect when it is restarted";
                 health.warnings.push(why.to_string());
@@ -337,7 +346,8 @@ async fn listen(
 fn comparable(cluster: &Cluster) -> Cluster {
     let mut cluster = cluster.clone();
     cluster.nodes.iter_mut().for_each(|node| (node.udp, node.resp) = (UNRESOLVED, UNRESOLVED));
-    cluster.nodes.sort_by_key(|node| node.joins.then_some(node.id));
+    let first_chains = cluster.first_chains();
+    cluster.nodes.sort_by_key(|it| (it.joins || it.chain > first_chains).then_some(it.id));
     cluster
 }
 

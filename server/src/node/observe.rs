@@ -145,7 +145,7 @@ impl<P: Observe> ActorStatus<P> {
     /// Returns the number of the node that hosts `actor`.
     pub fn node_of(&self, actor: Id) -> Option<u32> {
         let roster = self.roster.read().unwrap_or_else(PoisonError::into_inner);
-        let node = roster.nodes.iter().find(|node| node.actors().any(|id| id == actor));
+        let node = roster.nodes.iter().find(|node| roster.actors_of(node).any(|id| id == actor));
         node.map(|node| node.id)
     }
 

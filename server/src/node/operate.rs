@@ -19,6 +19,7 @@ mod room;
 mod slow_disk;
 mod slow_members;
 mod stopping;
+mod zones;
 
 pub(crate) use access::{Access, Unapplied};
 pub(crate) use clocks::{Clocks, clock_listener, watch_clocks};
@@ -32,6 +33,7 @@ pub(crate) use room::watch_disks;
 pub(crate) use slow_disk::watch_sync_delay;
 pub(crate) use slow_members::{Measurements, SlowMembers};
 pub(crate) use stopping::Stopping;
+pub(crate) use zones::Harm;
 
 use crate::node::observe::Observe;
 use crate::node::shaper::Heartbeats;
@@ -56,6 +58,12 @@ pub(crate) struct AuditLink<Msg> {
 
 /// The protocol-specific part of a node's status, operator commands and background tasks.
 pub(crate) trait Operate: Observe<View: Replicated> {
+    /// What an operator can do about a zone that the replicas depend on.
+    const SPREAD_ADVICE: &'static str;
+
+    /// Returns what the loss of these replicas would do to a view.
+    fn harm(node: &Context<Self>, view: &Self::View, lost: &BTreeSet<Id>) -> Option<Harm>;
+
     /// Creates the [`Executor`] through which connections submit commands, and starts its
     /// background tasks.
     fn executor(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Executor>;

@@ -1,36 +1,56 @@
-//! Determines whether Redis hash tags decide which chain holds a key. The setting is recorded when
-//! the stores are created, and the cluster file cannot change it afterwards.
+//! Determines how keys are spread over the chains that the cluster was created with. The stores
+//! record that when they are created, and the cluster file cannot change it afterwards.
 
 use super::{NodeError, stores};
-use crate::config::{Cluster, NodeConfig, Tuning};
+use crate::config::{Cluster, NodeConfig, OTHER_CHAINS, Tuning};
+use chainring_commands::shard_map::{Base, Hashing};
 use std::path::Path;
 
-/// Returns whether keys are placed by hash tags. If the cluster file omits `hash-tags`, as a file
-/// generated from only a [`Cluster`] does, the value recorded in the stores applies.
-pub(super) fn hash_tags(
+/// Returns how keys are placed. If the cluster file does not say it, as a file generated from only
+/// a [`Cluster`] does not, the value recorded in the stores applies.
+pub(super) fn hashing(
     cluster: &Cluster,
     tuning: &Tuning,
     node: &NodeConfig,
     base: &Path,
-) -> Result<bool, NodeError> {
-    if cluster.chains().count() == 1 {
-        return Ok(false);
+) -> Result<Hashing, NodeError> {
+    let (recorded, dir) = (stores::recorded_base(node, base), node.directory(base));
+    if recorded.is_some_and(|Base { chains, .. }| chains != cluster.first_chains()) {
+        return Err(NodeError::Door(format!(
+            "for the stores in {}, {OTHER_CHAINS}",
+            dir.display()
+        )));
     }
-    match (stores::recorded_hash_tags(node, base), tuning.hash_tags()) {
+    if cluster.first_chains() == 1 {
+        return Ok(Hashing::Key);
+    }
+    match (recorded.map(|it| it.hashing), tuning.hashing()) {
         (Some(recorded), Some(file)) if recorded != file => Err(NodeError::Door(format!(
-            "the stores in {} were created with hash-tags = {recorded}, but the cluster file says \
-             {file}. That would look for keys in the wrong chain: write `hash-tags = {recorded}`. \
-             To change the rule, export the keys and import them into a new cluster",
-            node.directory(base).display()
+            "the stores in {} were created with {}, but the cluster file says {}. That would look \
+             for keys in the wrong chain: write `{1}`. To change where keys are, use `chainring \
+             chains move`",
+            dir.display(),
+            line(recorded),
+            line(file)
         ))),
-        (Some(true), None) => {
+        (Some(recorded), None) if recorded != Hashing::Key => {
             warn!(
-                "this cluster places keys by hash tags, but its file does not say so: write \
-                 `hash-tags = true` at the top of the file before you add a node"
+                "the cluster file does not say how this cluster places keys: write `{}` at the top \
+                 of the file before you add a node",
+                line(recorded)
             );
-            Ok(true)
+            Ok(recorded)
         }
         // An unreadable store is ignored here. The error is reported when the store is opened.
-        (recorded, file) => Ok(recorded.or(file).unwrap_or(false)),
+        (recorded, file) => Ok(recorded.or(file).unwrap_or_default()),
+    }
+}
+
+/// Returns the line of a cluster file that chooses this placement.
+fn line(hashing: Hashing) -> &'static str {
+    match hashing {
+        Hashing::Key => "hash-tags = false",
+        Hashing::Tag => "hash-tags = true",
+        Hashing::Slot => "hash-slots = true",
     }
 }

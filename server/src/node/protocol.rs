@@ -10,9 +10,7 @@ mod has;
 mod traced;
 mod traffic;
 
-pub(crate) use actors::{
-    ActorConfig, Role, WITH_HASH_TAGS, actors, actors_with, followers, read_kind,
-};
+pub(crate) use actors::{ActorConfig, Role, actors, actors_with, followers, read_kind, suffix};
 #[cfg(feature = "mutants")]
 pub use has::lack;
 pub(crate) use has::{Has, has};
@@ -22,6 +20,7 @@ pub(crate) use traffic::{Needs, Traffic, Write};
 use crate::config::{Cluster, NodeConfig};
 use chainring_model::chain::Reads;
 use chainring_model::coordinator;
+use chainring_model::coordinator::Zones;
 use chainring_model::kv::{self, Op, OpId, Outcome};
 use chainring_model::release::Release;
 use chainring_model::ring::group::Votes;
@@ -73,7 +72,7 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     type Page: Send + 'static;
 
     /// Builds one of a node's actors.
-    fn actor(of: &ActorConfig, cluster: &Cluster, node: &NodeConfig) -> Self::Actor;
+    fn actor(of: &ActorConfig, cluster: (&Cluster, &Zones), node: &NodeConfig) -> Self::Actor;
 
     /// Returns the state of an actor that is not running.
     fn stopped() -> Self::State;

@@ -13,6 +13,7 @@ use crate::node::protocol::{ActorConfig, ClientEvent, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
 use chainring_model::busy;
 use chainring_model::chain::Reads;
+use chainring_model::coordinator::Zones;
 use chainring_model::coordinator::{self, Coordinator};
 use chainring_model::encoding::{Route, print_decoded};
 use chainring_model::extension::{Extension, Grouping, Packet};
@@ -47,7 +48,11 @@ impl Protocol for RingProtocol {
     type View = View;
     type Page = Page;
 
-    fn actor(of: &ActorConfig, cluster: &Cluster, node: &NodeConfig) -> Self::Actor {
+    fn actor(
+        of: &ActorConfig,
+        (cluster, zones): (&Cluster, &Zones),
+        node: &NodeConfig,
+    ) -> Self::Actor {
         let mut timeouts = cluster.timeouts.of_ring();
         timeouts.deadline = Some(of.deadline);
         let actors = RingActors::new(timeouts, cluster.ring.recent, has());
@@ -65,7 +70,8 @@ impl Protocol for RingProtocol {
             Role::Coordinator => {
                 let followers = followers(cluster, of.chain);
                 let give_up = cluster.ring.gives_up_after();
-                RingActor::Coordinator(actors.coordinator(followers, give_up).reconfigurable())
+                let coordinator = actors.coordinator(followers, give_up).reconfigurable();
+                RingActor::Coordinator(coordinator.spreading_over(zones.clone()))
             }
             Role::Gateway => {
                 let gateway = actors.gateway(of.client.into_iter().collect());

@@ -1,7 +1,7 @@
 //! Implements [`Service`] for a node, which connects the Redis server to the gateways.
 //!
 //! Every node has a gateway to each chain, or one to the ring, so any node serves any key. An
-//! operation goes to the gateway of its key's chain ([`Context::place`]).
+//! operation goes to the gateway of its key's chain.
 
 use crate::address::Address;
 use crate::node::operate::{Context, Operate};
@@ -10,6 +10,7 @@ use crate::resp::{
     ClientAddresses, DEADLINE, Executor, Lines, MembershipRequest, Position, ScanPage, Service,
     Stored,
 };
+use chainring_commands::shard_map::ShardMap;
 use chainring_model::chain::Reads;
 use chainring_model::coordinator::View as _;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
@@ -30,6 +31,13 @@ impl<P: Operate> NodeService<P> {
     pub fn of(node: Arc<Context<P>>, executor: Option<Executor>) -> Self {
         NodeService(node, executor)
     }
+
+    /// Returns the zero-based index of the chain of a key in database 0.
+    fn place(&self, key: &[u8]) -> usize {
+        let map =
+            self.1.as_ref().map_or_else(|| ShardMap::new(self.0.base()).into(), Executor::map);
+        map.place(0, key) as usize
+    }
 }
 
 impl<P: Operate> Service for NodeService<P> {
@@ -37,7 +45,7 @@ impl<P: Operate> Service for NodeService<P> {
 
     async fn call(&self, key: Key, op: Op, reads: Reads) -> Outcome {
         let clients = &self.0.clients;
-        match clients.get(self.0.place(&key)) {
+        match clients.get(self.place(&key)) {
             Some(client) => client.call(key, op, reads).await,
             None => Outcome::Refused(Refusal::Unavailable), // every key has a gateway
         }
@@ -60,7 +68,7 @@ impl<P: Operate> Service for NodeService<P> {
     }
 
     fn full(&self, key: &Key) -> Option<String> {
-        self.0.full(key)
+        self.0.full(self.place(key))
     }
 
     /// Lists a ring's keys. A chain executes `SCAN` as an ordinary command instead.

@@ -1,8 +1,8 @@
 //! Which chain a key belongs to.
 //!
 //! A cluster of several chains spreads its keys over them by a hash: XXH3 (64 bits, no seed) of the
-//! key's bytes, modulo the number of chains. A chain's number is that remainder plus one. A key
-//! never changes chains, and every node or client can compute the same mapping.
+//! key's bytes, modulo the number of chains. A chain's number is that remainder plus one. This
+//! holds for the chains that the cluster was created with, until `chainring chains` moves a key.
 //!
 //! In a cluster created with `hash-tags = true`, only the key's hash tag is hashed, if it has one.
 //! The tag is the non-empty substring between the first `{` and the next `}`.

@@ -1,5 +1,6 @@
 //! Creates a node's stores, and opens them if they match the cluster file.
 
+mod added;
 mod rescue;
 mod upkeep;
 
@@ -8,14 +9,15 @@ pub use upkeep::{compact, verify};
 
 use crate::config::{self, Cluster, NodeConfig, Tuning};
 use crate::node::chain::ChainProtocol;
-use crate::node::protocol::{ActorConfig, Protocol, Role, StoreOf, WITH_HASH_TAGS, actors};
+use crate::node::protocol::{ActorConfig, Protocol, Role, StoreOf, actors, read_kind, suffix};
 use crate::node::ring::RingProtocol;
 use crate::status::me;
 use chainring_commands::limits::Memory;
+use chainring_commands::shard_map::{Base, Hashing};
 use chainring_model::coordinator::View as _;
 use chainring_model::ring::{self, SPANS};
 use chainring_runtime::disk::{DiskError, Disks};
-use chainring_runtime::journal::{self, Journal, JournalOptions};
+use chainring_runtime::journal::{Journal, JournalOptions};
 use chainring_runtime::store::{DATA, FORMAT, Identity, LmdbDisk, LmdbOptions, LmdbStore, whose};
 use std::path::{Path, PathBuf};
 use thiserror::Error;
@@ -123,23 +125,25 @@ pub fn init_with(
     node: &NodeConfig,
     base: &Path,
 ) -> Result<Identity, StoresError> {
-    let hash_tags = tuning.hash_tags().unwrap_or(false);
+    let hashing = tuning.hashing().filter(|_| cluster.first_chains() > 1).unwrap_or_default();
     match cluster.protocol {
-        config::Protocol::Chain => init_all::<ChainProtocol>(cluster, hash_tags, node, base),
-        config::Protocol::Ring => init_all::<RingProtocol>(cluster, hash_tags, node, base),
+        config::Protocol::Chain => init_all::<ChainProtocol>(cluster, hashing, node, base),
+        config::Protocol::Ring => init_all::<RingProtocol>(cluster, hashing, node, base),
     }
 }
 
-/// Returns whether a node's stores were created with hash tags, or `None` if the replica's store
+/// Returns the placement that a node's stores were created with, or `None` if the replica's store
 /// cannot be read.
-pub(crate) fn recorded_hash_tags(node: &NodeConfig, base: &Path) -> Option<bool> {
+pub(crate) fn recorded_base(node: &NodeConfig, base: &Path) -> Option<Base> {
     let (_, kind) = whose(&node.directory(base).join(Role::Replica.name())).ok()?;
-    Some(kind.ends_with(WITH_HASH_TAGS))
+    let hashing = [Hashing::Tag, Hashing::Slot].into_iter().find(|it| kind.ends_with(suffix(*it)));
+    let chains = read_kind(&kind)?.1.map_or(1, |(_, chains)| chains);
+    Some(Base { chains, hashing: hashing.unwrap_or_default() })
 }
 
 fn init_all<P: Protocol>(
     cluster: &Cluster,
-    hash_tags: bool,
+    hashing: Hashing,
     node: &NodeConfig,
     base: &Path,
 ) -> Result<Identity, StoresError> {
@@ -148,7 +152,7 @@ fn init_all<P: Protocol>(
     let actors = actors::<P>(cluster, node);
     are_all_or_none(&dir, actors.iter().map(|(actor, _)| actor.directory(cluster)))?;
     for (actor, _) in actors {
-        let made = init_one::<P>(cluster, hash_tags, &actor, &dir)?;
+        let made = init_one::<P>(cluster, hashing, &actor, &dir)?;
         if actor.role == Role::Replica {
             identity = made;
         }
@@ -158,7 +162,7 @@ fn init_all<P: Protocol>(
 
 fn init_one<P: Protocol>(
     cluster: &Cluster,
-    hash_tags: bool,
+    hashing: Hashing,
     actor: &ActorConfig,
     dir: &Path,
 ) -> Result<Identity, DiskError> {
@@ -169,24 +173,34 @@ fn init_one<P: Protocol>(
         first = first.with_coordinators(0, Vec::new()).unwrap_or(first);
     }
     let fill = |store: &mut StoreOf<P>| P::init(role, first, store);
-    let (path, kind) = (dir.join(actor.directory(cluster)), actor.kind(cluster, hash_tags));
+    let (path, mut kind) = (dir.join(actor.directory(cluster)), actor.kind(cluster, hashing));
+    if actor.is_added_gateway(cluster) {
+        kind = added::label(&kind, cluster, actor.chain);
+    }
     LmdbDisk::init(&path, cluster.cluster, &kind, options(role), fill)
 }
 
-/// Returns whether the last actor is a standby coordinator that has never had a store, because an
-/// earlier release initialized the node. The journal lists every store that may hold a Paxos vote,
-/// which distinguishes this case from a lost store.
-fn lacks_standby<P: Protocol>(
+/// Counts the last actors that have never had a store: gateways to added chains, and a standby
+/// coordinator if an earlier release initialized the node. The journal lists every store that may
+/// have been used, which distinguishes these from lost ones.
+fn count_new<P: Protocol>(
     cluster: &Cluster,
     actors: &[(ActorConfig, P::Actor)],
+    retired: &[Identity],
     dir: &Path,
-) -> Result<bool, DiskError> {
-    let Some(((last, _), others)) = actors.split_last() else { return Ok(false) };
-    let is_there = |actor: &ActorConfig| may_be_there(&dir.join(actor.directory(cluster)), DATA);
-    Ok(last.role == Role::Coordinator
-        && !is_there(last)
-        && others.iter().all(|(actor, _)| is_there(actor))
-        && journal::stores_of(&dir.join(JOURNAL))? <= others.len())
+) -> Result<usize, DiskError> {
+    let is_missing = |actor: &ActorConfig| !may_be_there(&dir.join(actor.directory(cluster)), DATA);
+    let may_be_new =
+        |it: &ActorConfig| it.role == Role::Coordinator || it.is_added_gateway(cluster);
+    let new = actors.iter().rev().take_while(|(it, _)| may_be_new(it) && is_missing(it)).count();
+    let old = &actors[..actors.len() - new];
+    if new == 0 || old.iter().any(|(actor, _)| is_missing(actor)) {
+        return Ok(0);
+    }
+    let journal = dir.join(JOURNAL);
+    let listed = if journal.exists() { DisksOf::<P>::stores(&journal)? } else { Vec::new() };
+    let in_use = listed.iter().filter(|store| !retired.contains(store)).count();
+    Ok(if in_use <= old.len() { new } else { 0 })
 }
 
 /// Returns whether any of a node's stores exists.
@@ -230,25 +244,27 @@ pub(crate) type DisksOf<P> = Journal<<P as Protocol>::Key, <P as Protocol>::Row>
 /// Opens a node's stores, one for each actor, and their journal.
 pub(crate) fn open<P: Protocol>(
     cluster: &Cluster,
-    hash_tags: bool,
+    hashing: Hashing,
     node: &NodeConfig,
     actors: &[(ActorConfig, P::Actor)],
     base: &Path,
     memory: Memory,
 ) -> Result<DisksOf<P>, StoresError> {
     let dir = node.directory(base);
-    let is_new = lacks_standby::<P>(cluster, actors, &dir)?;
-    let old = &actors[..actors.len() - usize::from(is_new)];
+    let retired = added::retire::<P>(cluster, &dir)?;
+    let old = &actors[..actors.len() - count_new::<P>(cluster, actors, &retired, &dir)?];
     are_all_or_none(&dir, old.iter().map(|(actor, _)| actor.directory(cluster)))?;
     let mut disks = Vec::new();
     for (actor, _) in actors {
-        // A standby coordinator's missing store is created only after all other stores have passed
-        // their checks.
-        if disks.len() == old.len() {
-            init_one::<P>(cluster, hash_tags, actor, &dir)?;
+        // A new store is created only after all other stores have passed their checks.
+        if disks.len() >= old.len() {
+            init_one::<P>(cluster, hashing, actor, &dir)?;
         }
         let path = dir.join(actor.directory(cluster));
-        let (role, kind) = (actor.role, actor.kind(cluster, hash_tags));
+        let (role, mut kind) = (actor.role, actor.kind(cluster, hashing));
+        if actor.is_added_gateway(cluster) {
+            kind = added::recorded_label(kind, &path);
+        }
         let opened = LmdbDisk::open(&path, cluster.cluster, &kind, options(role));
         let disk: DiskOf<P> =
             opened.map_err(|error| match other_protocol::<P>(&path, cluster, &kind, &error) {
@@ -274,7 +290,13 @@ pub(crate) fn open<P: Protocol>(
         disks.push(disk);
     }
     let memory = Some(memory.checkpoint_bytes());
-    Ok(Journal::open_within(&dir.join(JOURNAL), disks, JournalOptions::default(), memory)?)
+    Ok(Journal::open_within(
+        &dir.join(JOURNAL),
+        disks,
+        &retired,
+        JournalOptions::default(),
+        memory,
+    )?)
 }
 
 /// Opens the replica's store of a stopped node of a ring, for tests and inspection.
@@ -287,7 +309,8 @@ pub fn ring_replica(
     base: &Path,
 ) -> Result<LmdbStore<ring::Key, ring::Row>, StoresError> {
     let actors = actors::<RingProtocol>(cluster, node);
-    let mut journal = open::<RingProtocol>(cluster, false, node, &actors, base, Memory::LEAST)?;
+    let mut journal =
+        open::<RingProtocol>(cluster, Hashing::Key, node, &actors, base, Memory::LEAST)?;
     let index = actors.iter().position(|(actor, _)| actor.role == Role::Replica);
     // Every node has a replica, and every opened store can be loaded.
     Ok(journal.load(index.unwrap_or_default())?.unwrap_or_else(LmdbStore::in_memory))

@@ -137,7 +137,7 @@ impl Observer<Witness> for Publisher {
 
 /// Returns whether `id` belongs to some node's rollback detector.
 fn is_witness(id: Id) -> bool {
-    usize::from(id) > u32::MAX as usize
+    usize::from(id) >> 32 == 1
 }
 
 /// A rollback detector that has not started yet.
@@ -173,7 +173,7 @@ impl Prepared {
         let file = if path.exists() { WholeDisk::open(path) } else { WholeDisk::init(path) };
         let file = file.map_err(failed)?;
         let others = cluster.nodes.iter().filter(|other| other.id != node.id);
-        let gate = Arc::new(PeerFilter::new(others.clone()));
+        let gate = Arc::new(PeerFilter::new(others.clone().map(|it| cluster.actors_of(it))));
         let witness = Witness::new(others.map(NodeConfig::witness), Timeouts::default());
         let start =
             getrandom::u64().map_err(|why| TransportError::Random(io::Error::other(why)))?;

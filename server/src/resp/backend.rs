@@ -11,15 +11,18 @@ pub(super) use run::{RunResult, encoded};
 pub(crate) use snapshots::BackupSnapshot;
 pub use snapshots::ReadSnapshot;
 
+use chainring_commands::Level;
 use chainring_commands::limits::Limits;
-use chainring_commands::{Level, Placement};
+use chainring_commands::shard_map::Base;
 use chainring_model::front::delivery::Member;
 use futures_util::future::BoxFuture;
 
 /// The interface that a node provides to its client connections. Chains are numbered from 0.
 pub(crate) trait Backend: Send + Sync {
-    /// Returns how keys are spread over the chains.
-    fn placement(&self) -> Placement;
+    /// Returns how keys were spread over the chains when the cluster was created.
+    fn base(&self) -> Base;
+    /// Returns the number of chains that this node has a gateway to.
+    fn count(&self) -> usize;
     /// Returns the cluster's agreed time in microseconds since 1970, if this node knows it.
     fn micros(&self) -> Option<i64>;
     /// See [`Service::full`](super::Service::full).
@@ -85,13 +88,21 @@ pub(crate) trait Backend: Send + Sync {
         None
     }
 
-    /// Returns the number of chains.
-    fn count(&self) -> usize {
-        self.placement().chains as usize
+    /// Returns whether the local replica is the head of its chain, as far as this node knows.
+    fn is_head(&self) -> bool {
+        false
     }
 
-    /// Returns the chain of a key.
-    fn place(&self, key: &[u8]) -> usize {
-        self.placement().place(key) as usize
+    /// Returns the chain of each node that is in the cluster now.
+    fn nodes(&self) -> std::collections::BTreeMap<u32, usize> {
+        Default::default()
     }
+
+    /// Returns whether the cluster file asks for `cluster-mode`.
+    fn wants_cluster_mode(&self) -> bool {
+        false
+    }
+
+    /// Sets what the node's status says about its chains.
+    fn report(&self, _problems: Vec<String>, _warnings: Vec<String>) {}
 }

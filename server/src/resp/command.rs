@@ -13,6 +13,7 @@ use super::client::Client;
 use super::events::Start;
 use super::executor::Executor;
 use super::item::Item;
+use super::scope::Scope;
 use super::secrets::Secrets;
 use super::service::DynService;
 use super::settings::Settings;
@@ -23,6 +24,7 @@ use super::users::{Refusal, Rights};
 use super::wire::Words;
 use super::{left_out, words};
 use chainring_commands::limits::VALUE_BYTES;
+use chainring_commands::shard_map::ShardMap;
 use chainring_commands::{Reply, Spec};
 use futures_util::future::BoxFuture;
 use std::future::Future;
@@ -118,6 +120,8 @@ pub(super) struct Call<'a> {
     pub(super) table: &'static Table,
     /// State shared by all connections.
     pub(super) shared: &'a Shared,
+    /// The map by which the connection sends commands to chains.
+    pub(super) map: &'a ShardMap,
 }
 
 /// A handler's result: an action, or an error reply.
@@ -286,6 +290,15 @@ impl Command {
     }
 }
 
+/// Returns the error for a subcommand that a command does not have.
+pub(super) fn unknown_subcommand(command: &Command, sub: &[u8]) -> Reply {
+    let name = command.name.to_ascii_uppercase();
+    left_out::reply(sub, Some(&name)).unwrap_or_else(|| {
+        let sub = words::printable(sub, 128);
+        Reply::Error(format!("ERR unknown subcommand '{sub}'. Try {name} HELP.").into())
+    })
+}
+
 impl<'a> Call<'a> {
     /// Returns the handle to the chains or the ring, or an error reply if this server is not a
     /// cluster node.
@@ -294,16 +307,21 @@ impl<'a> Call<'a> {
         Ok(executor)
     }
 
+    /// Returns the chains that a command without keys concerns.
+    pub(super) fn scope(&self) -> Scope {
+        if self.settings.covers_all_chains {
+            Scope::Cluster
+        } else {
+            Scope::usual(&self.shared.mode)
+        }
+    }
+
     /// Looks the command up in the table, and checks its arity and the client's rights.
     pub(super) fn resolve(&mut self) -> Result<(), Reply> {
         self.command = self.table.resolve(self.words)?;
         self.row = self.command.row_for(self.words);
         if let ([_, ..], Some(sub)) = (self.row.subcommands, self.words.get(1)) {
-            let name = self.command.name.to_ascii_uppercase();
-            return Err(left_out::reply(sub, Some(&name)).unwrap_or_else(|| {
-                let sub = words::printable(sub, 128);
-                Reply::Error(format!("ERR unknown subcommand '{sub}'. Try {name} HELP.").into())
-            }));
+            return Err(unknown_subcommand(self.command, sub));
         }
         if !self.row.takes(self.words.len()) {
             return Err(self.row.wrong_arity(self.container()));

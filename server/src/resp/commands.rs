@@ -8,6 +8,7 @@ mod acl;
 mod auth;
 mod backup;
 mod chainring;
+mod chains;
 mod client;
 mod cluster;
 mod command;

@@ -24,6 +24,7 @@ mod mail;
 mod parts;
 mod pipeline;
 mod pushes;
+mod rerouting;
 mod running;
 mod runs;
 mod subscribing;
@@ -35,6 +36,7 @@ use self::intake::Intake;
 use self::mail::{Deferred, Unconfirmed};
 use self::parts::Backlog;
 use self::pipeline::{Pipeline, invites_retry};
+use self::rerouting::Refusal;
 use self::running::Running;
 use self::runs::Runs;
 use self::subscribing::Announced;
@@ -56,7 +58,10 @@ use super::users::Rights;
 use super::wire::{Bounds, Protocol, Reader, WireError, Words};
 use super::{Share, commands, compat};
 use chainring_commands::Reply;
+use chainring_commands::shard_map::{Base, ShardMap};
 use chainring_model::chain::Reads;
+use chainring_model::front::routing::Routing;
+use chainring_model::front::rules::Rules;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -76,6 +81,8 @@ pub(super) enum Finished {
     Room(usize, Option<Share>),
     /// The blocking command should be retried, or has timed out.
     Woken,
+    /// The keys that a command waits for may have reached their new chain.
+    Paused,
     /// A published message has arrived for this connection.
     Mail,
     /// Pushes have waited long enough for the write in this slot.
@@ -149,6 +156,9 @@ pub(super) struct Connection {
     /// The sequence number of the first entry in the reply queue `slots`.
     first: u64,
     runs: Runs,
+    routing: Routing<Arc<ShardMap>>,
+    /// The oldest command that a chain has answered with *moved*.
+    refusal: Option<Box<Refusal>>,
     blocking: Option<Blocking>,
     /// Whether a future waits for published messages.
     awaits_mail: bool,
@@ -206,7 +216,11 @@ impl Connection {
             Mode::Ring(_) => &*commands::OF_RING,
             Mode::Service => &*compat::TABLE,
         };
+        let map =
+            shared.mode.executor().map_or_else(|| ShardMap::new(Base::ONE).into(), Executor::map);
         Connection {
+            routing: Routing::new(map, Rules::default()),
+            refusal: None,
             service,
             client,
             settings: Settings::default(),
@@ -476,6 +490,7 @@ impl Connection {
                 self.timing.wake();
                 self.wake();
             }
+            Finished::Paused => self.end_pause(),
             Finished::Hold(slot) => self.hold = pushes::Hold::Over(slot),
             Finished::Mail => self.awaits_mail = false,
             Finished::Barrier(has_passed) => self.confirm(has_passed),
@@ -518,6 +533,7 @@ impl Connection {
     /// Parses and executes commands until a resource limit or the time `end` is reached. Returns
     /// whether it made progress.
     fn read_commands(&mut self, end: Instant) -> bool {
+        self.refresh_map();
         let mut any = self.admit();
         let mut read = 0_usize;
         // Move the reader out of `self`, so that a command's arguments can borrow from its buffer.
@@ -712,6 +728,7 @@ impl Connection {
             service: &self.service,
             table: self.table,
             shared: &self.shared,
+            map: self.routing.map(),
         };
         let done = if let Some(reply) = (self.table.intercept)(&mut call) {
             Ok(Action::Reply(reply))

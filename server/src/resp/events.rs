@@ -3,24 +3,30 @@
 
 mod audience;
 pub(super) mod compat;
+mod maps;
 mod relay;
 mod subscribers;
 pub(super) mod subscribing;
 mod trackers;
 mod waiters;
+mod watchers;
 
+pub(super) use maps::SlotRanges;
 pub(super) use relay::{Feed, Relay};
 pub(super) use subscribers::{Listener, Start};
 pub(super) use trackers::{FULL_PAGE, overlap};
 pub(super) use waiters::{Moves, Purpose, Unblock, Waiter};
 
 use crate::mutex::lock;
+use chainring_commands::move_state::{self, Ownership};
+use chainring_commands::shard_map::ShardMap;
 use chainring_commands::{CountReceivers, Message, decode_signal};
 use chainring_model::front::delivery::Member;
 use chainring_model::front::reader::Audience;
 use chainring_model::kv::{Effects, Table};
 use chainring_runtime::clock::{BootClock, Clock};
 use compat::Census;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use subscribers::Subscribers;
@@ -37,6 +43,8 @@ const LONGEST_TICK: Duration = Duration::from_millis(500);
 pub(crate) struct Events {
     pub(super) trackers: Trackers,
     pub(super) waiters: Waiters,
+    pub(super) watchers: watchers::Watchers,
+    pub(super) maps: maps::Maps,
     pub(super) subscribers: Subscribers,
     pub(super) subscribing: Arc<Subscribing>,
     pub(super) census: Census,
@@ -52,12 +60,27 @@ impl Events {
     pub(crate) fn committed(&self, index: u64, effects: &Effects) {
         self.trackers.committed(index, effects);
         let rows = effects.writes.iter().filter(|(key, _)| key.table() == Table::Keys);
-        self.waiters.wake(rows.map(|(key, value)| (&key[..], value.is_some())));
+        let rows = rows.map(|(key, value)| (&key[..], value.is_some()));
+        self.waiters.wake(rows.clone());
+        if self.relay.get().is_some() {
+            self.watchers.committed(rows);
+            let parts = effects.writes.iter().rev().take_while(|it| it.0.table() == Table::Parts);
+            let mut written = parts.filter(|(key, _)| key[..] == *move_state::ROW);
+            let ownership = written.find_map(|(_, row)| Ownership::decode(row.as_ref()?));
+            ownership.inspect(|it| self.learn(&it.map));
+        }
         let messages = effects.messages.iter().filter_map(|bytes| Message::decode(bytes));
         self.relay.get().inspect(|relay| relay.committed(index, &effects.messages));
         self.subscribers.deliver(index, messages);
         let signals = effects.messages.iter().filter_map(|bytes| decode_signal(bytes));
         signals.for_each(|signal| self.census.receive(signal));
+    }
+
+    /// Keeps a newer map. Blocked clients then try again, since their keys may be elsewhere.
+    pub(super) fn learn(&self, map: &ShardMap) {
+        if self.maps.learn(map) {
+            self.waiters.retry(None);
+        }
     }
 
     /// Disconnects all subscribers and trackers if the local replica has skipped log entries or is
@@ -69,7 +92,7 @@ impl Events {
         self.relay.get().inspect(|relay| relay.poll(member));
         self.trackers.poll(member, elapsed, is_alone);
         self.subscribers.poll(member);
-        for Feed { chain, audience, reader, .. } in self.feeds() {
+        for Feed { chain, audience, reader, .. } in self.feeds_in_use() {
             let elapsed = match audience {
                 // `PUBLISH` uses the first chain, and must reach its subscribers while another is
                 // down. The reader keeps its place there, so it still notices a gap.
@@ -86,6 +109,18 @@ impl Events {
     /// Returns the readers of the other chains.
     pub(super) fn feeds(&self) -> &[Feed] {
         self.relay.get().map_or(&[], |relay| &relay.feeds)
+    }
+
+    /// Returns the same without those of chains that have been removed since the node started.
+    pub(super) fn feeds_in_use(&self) -> impl Iterator<Item = &Feed> {
+        let count = self.relay.get().map_or(0, |relay| relay.chains.load(Relaxed));
+        self.feeds().iter().filter(move |feed| feed.chain < count)
+    }
+
+    /// Records how many chains the cluster has now. A chain that is added later with the number of
+    /// a removed one is read only after a restart.
+    pub(crate) fn set_chains(&self, count: usize) {
+        self.relay.get().inspect(|relay| _ = relay.chains.fetch_min(count, Relaxed));
     }
 
     /// Closes the subscribers, or empties the caches.

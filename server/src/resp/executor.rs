@@ -15,13 +15,17 @@ mod compat;
 mod delivery;
 mod detached;
 mod large_reads;
+mod maps;
 mod memory;
+mod moves;
 mod relay;
 mod sharing;
 mod time_wait;
+mod wake_ups;
 
 pub(super) use backup::Pages;
 pub(super) use compat::Stamps;
+pub(super) use maps::{MOVE_PAUSE, Miss};
 pub(super) use memory::{MemoryLimit, OVER_MEMORY};
 
 use super::backend::{Backend, Failure, Run, RunResult, encoded};
@@ -33,6 +37,8 @@ use super::peers::scripts::Scripts;
 use super::peers::updates::{Session, Updates};
 use super::users::User;
 use chainring_commands::limits::{ENTRY_BYTES, Limits, Memory};
+use chainring_commands::move_state::Route;
+use chainring_commands::shard_map::Hashing;
 use chainring_commands::{Answer, Answers, Header, Level, RunWriter};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
@@ -65,6 +71,8 @@ struct Inner {
     sessions: Mutex<BTreeMap<Id, Session>>,
     memory: MemoryLimit,
     time_wait: TimeWait,
+    chains: moves::Chains,
+    awaited: wake_ups::Awaited,
     limits: OnceLock<Limits>,
     /// The smallest memory among the nodes, in MiB.
     smallest_memory: AtomicU32,
@@ -97,6 +105,10 @@ pub(super) struct RunOptions<'a> {
     pub(super) key: Option<&'a Key>,
     /// The user whose rights apply inside scripts and transactions.
     pub(super) user: Option<&'a User>,
+    /// The number of the map by which the chain was chosen.
+    pub(super) map: u32,
+    /// Whether the chain has to be told which it is, even if no key has ever moved.
+    pub(super) needs_route: bool,
 }
 
 impl Executor {
@@ -107,6 +119,7 @@ impl Executor {
     ) -> Self {
         let (cursors, calls, sessions, memory, time_wait, limits) = Default::default();
         let scripts = Scripts::new(Arc::clone(&events.subscribers.updates));
+        events.maps.start(node.base(), node.wants_cluster_mode());
         if node.count() > 1 {
             events.relay.get_or_init(|| Relay::new(node.own_chain(), node.count()));
         }
@@ -120,6 +133,8 @@ impl Executor {
             sessions,
             memory,
             time_wait,
+            chains: Default::default(),
+            awaited: Default::default(),
             limits,
             smallest_memory: AtomicU32::new(u32::MAX),
             is_newest: AtomicBool::new(false),
@@ -213,7 +228,8 @@ impl Executor {
         scripts: Vec<Value>,
         stamps: &mut Stamps,
     ) -> Request {
-        let RunOptions { resp3, reads, is_persistent, is_brief, key, user } = options;
+        let RunOptions { resp3, reads, is_persistent, is_brief, key, user, map, needs_route } =
+            options;
         // A ring always reads from a quorum, whatever the read policy.
         let reads = if key.is_some() { reads.and(Some(Reads::Any)) } else { reads };
         let full = if reads.is_none() { self.node().full(chain) } else { None };
@@ -231,8 +247,12 @@ impl Executor {
         (header.hides_due, header.full) = (reads == Some(Reads::Eventual), full.as_deref());
         header.over_memory = self.memory().is_exceeded();
         header.rights = user.map(User::inside_scripts).unwrap_or_default();
-        let placement = self.node().placement();
-        header.home = (placement.chains > 1).then_some((placement, chain as u32));
+        let (base, count) = (self.node().base(), self.0.queues.len() as u32);
+        header.home = base.placement().filter(|_| map == 0).map(|it| (it, chain as u32));
+        // Otherwise a node of an earlier release may execute the run.
+        if needs_route || map > 0 || count > base.chains || base.hashing == Hashing::Slot {
+            header.route = Some(Route { number: map, chain: chain as u32, base });
+        }
         // A ring has no snapshot to read from, but its long scripts take turns too, and so do
         // writes that make a value much longer.
         let may_grow = reads.is_none() && level.carries_memory();
@@ -252,7 +272,7 @@ impl Executor {
         Request { chain, bytes, key: key.cloned(), scripts, reads, is_persistent }
     }
 
-    /// Sends a request to its chain.
+    /// Sends a request to its chain, which has to be one that the node has a gateway to.
     pub(super) fn submit(&self, mut request: Request) -> impl Future<Output = RunResult> + use<> {
         let (this, reads) = (self.clone(), request.reads);
         let submit = |executor: &Executor, request: &Request| {

@@ -4,6 +4,8 @@ use super::backend::{Failure, encoded};
 use super::events::Moves;
 use super::executor::Executor;
 use super::users::User;
+use chainring_commands::destination::Destination;
+use chainring_commands::shard_map::ShardMap;
 use chainring_commands::{Reply, RunWriter, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
@@ -119,6 +121,36 @@ pub(super) const UNKNOWN: Reply = Reply::error(
     "UNKNOWN the operation may or may not have happened: its outcome was not known before the \
      deadline",
 );
+
+/// The error for a command whose keys must be in one chain but span several.
+pub(super) const CROSS_SLOT: Reply = Reply::error(
+    "CROSSSLOT Keys in request don't hash to the same slot: they are in different chains",
+);
+
+/// The error for a command that needs a whole database, or the functions, in one chain.
+pub(super) const SEVERAL_CHAINS: Reply =
+    Reply::error("ERR this command needs a cluster of one chain, and this one has several");
+
+/// Returns the chain of an item with this destination.
+#[inline]
+pub(super) fn chain_of(
+    executor: &Executor,
+    map: &ShardMap,
+    to: Destination,
+) -> Result<usize, Reply> {
+    const NO_GATEWAY: Reply = Reply::error(
+        "TRYAGAIN the key is in a chain that was added after this node started; nothing was \
+         changed: restart this node",
+    );
+    let chain = match to {
+        Destination::Chain(0) => return Ok(0),
+        Destination::Chain(chain) => chain as usize,
+        Destination::Any => executor.any_chain(map) as usize,
+        Destination::Apart => return Err(CROSS_SLOT),
+        Destination::NeedsOneChain => return Err(SEVERAL_CHAINS),
+    };
+    if chain < executor.node().count() { Ok(chain) } else { Err(NO_GATEWAY) }
+}
 
 impl Item {
     /// Creates an item from the command that `write` encodes.

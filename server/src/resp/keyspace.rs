@@ -1,21 +1,28 @@
 //! Lists, counts and deletes a database's keys, on chains, on a ring or through a custom `Service`.
 
 use super::backend::{Failure, encoded};
-use super::executor::Executor;
+use super::executor::{Executor, Miss, RunOptions};
 use super::item::content;
 use super::mode::Mode;
+use super::scope::Scope;
 use super::service::DynService;
 use super::words::number;
 use super::{Position, ScanPage, ring};
+use chainring_commands::shard_map::ShardMap;
 use chainring_commands::{Answer, Answers, RunWriter, list_start};
 use chainring_model::chain::Reads;
-use chainring_model::kv::Key;
+use chainring_model::kv::{Key, Value};
 use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Starts a position that was reached by a map other than the first. Its number follows.
+const MAP_TAG: u8 = 255;
 
 /// The source and scope of a listing of keys.
 pub(super) struct Listing<'a> {
     pub(super) service: &'a dyn DynService,
     pub(super) mode: &'a Mode,
+    pub(super) scope: Scope,
     pub(super) db: u8,
     /// If set, only keys of this Redis type are listed.
     pub(super) kind: Option<&'a [u8]>,
@@ -43,10 +50,11 @@ impl Listing<'_> {
     ) -> Option<ScanPage> {
         let limit = u32::try_from(limit).unwrap_or(u32::MAX);
         let by_prefix = executor.level().lists_by_prefix();
-        let start = by_prefix.then(|| list_start(self.pattern, from.after.as_deref()));
-        let after = start.as_deref().or(from.after.as_deref());
-        let item = encoded(|run| run.list(self.db, after, limit, self.kind));
-        slice(executor, from.part, Some(Reads::Any), &item).await.ok()
+        let item = |after: Option<&[u8]>| {
+            let start = by_prefix.then(|| list_start(self.pattern, after));
+            encoded(|run| run.list(self.db, start.as_deref().or(after), limit, self.kind))
+        };
+        slice(executor, (self.scope, Some(self.db)), &from, Some(Reads::Any), &item).await.ok()
     }
 }
 
@@ -54,40 +62,67 @@ impl Listing<'_> {
 /// position of the next batch.
 pub(super) async fn flush(
     executor: &Executor,
-    db: Option<u8>,
+    (scope, db): (Scope, Option<u8>),
     from: Position,
 ) -> Result<Option<Position>, Failure> {
-    let item = encoded(|run| run.flush(db, from.after.as_deref()));
-    Ok(slice(executor, from.part, None, &item).await?.next)
+    let item = |after: Option<&[u8]>| encoded(|run| run.flush(db, after));
+    Ok(slice(executor, (scope, db), &from, None, &item).await?.next)
 }
 
+/// Executes the item for the slice at a position. If keys have moved since that position was
+/// reached, some may now be behind it, so the walk starts again.
 async fn slice(
     executor: &Executor,
-    part: usize,
+    (scope, db): (Scope, Option<u8>),
+    from: &Position,
     reads: Option<Reads>,
-    item: &[u8],
+    item: &(dyn Fn(Option<&[u8]>) -> Vec<u8> + Sync),
 ) -> Result<ScanPage, Failure> {
-    let answers = executor.ask(part, reads, item).await?;
-    let Some(Answer::Page(page)) = Answers::new(&answers).next() else {
-        return Err(Failure::TooLarge);
+    let (number, after) = match from.after.as_deref() {
+        Some(&[MAP_TAG, a, b, c, d, ref after @ ..]) => (u32::from_be_bytes([a, b, c, d]), after),
+        after => (0, after.unwrap_or_default()),
     };
-    let next = match page.next {
-        Some(after) => Some(Position { part, after: Some(after.into()) }),
-        None => {
-            (part + 1 < executor.node().count()).then_some(Position { part: part + 1, after: None })
-        }
+    let attempt = |map: Arc<ShardMap>| async move {
+        let part = if number == map.number { from.part as u32 } else { 0 };
+        let mut chains = scope.chains(&map, db).into_iter().filter(|chain| *chain >= part);
+        let Some(chain) = chains.next() else {
+            return Ok(ScanPage { keys: Vec::new(), next: None });
+        };
+        let goes_on = (number, from.part) == (map.number, chain as usize) && !after.is_empty();
+        let options = RunOptions { reads, ..RunOptions::default() };
+        let answers =
+            executor.ask_by(&map, chain, options, &item(goes_on.then_some(after))).await?;
+        let Some(Answer::Page(page)) = Answers::new(&answers).next() else {
+            return Err(Miss::Failed(Failure::TooLarge));
+        };
+        let next = page.next.map(|after| (chain, after)).or(chains.next().map(|it| (it, &[][..])));
+        let next = next.map(|(chain, after)| position(map.number, chain, after));
+        Ok(ScanPage { keys: page.names.into_iter().map(Key::from).collect(), next })
     };
-    Ok(ScanPage { keys: page.names.into_iter().map(Key::from).collect(), next })
+    executor.by_one_map(attempt).await
+}
+
+/// Builds the position after a key of a chain, or at its start if `after` is empty.
+fn position(map: u32, chain: u32, after: &[u8]) -> Position {
+    let tag = if map > 0 { [&[MAP_TAG][..], &map.to_be_bytes()].concat() } else { Vec::new() };
+    let after = Some([&tag, after].concat()).filter(|after| !after.is_empty());
+    Position { part: chain as usize, after: after.map(|after| Key::from(&after[..])) }
 }
 
 /// Counts a database's keys.
-pub(super) async fn size(service: &dyn DynService, mode: &Mode, db: u8) -> Option<u64> {
+pub(super) async fn size(
+    service: &dyn DynService,
+    mode: &Mode,
+    scope: Scope,
+    db: u8,
+) -> Option<u64> {
     let executor = match mode {
         Mode::Chains(executor) => executor,
         Mode::Ring(ring) => return Some(ring::counts(ring).await?[usize::from(db)][0]),
         Mode::Service => return service.size().await,
     };
-    let replies = of_each(executor, |run| run.command(db, ["DBSIZE"], false, 0)).await?;
+    let replies =
+        of_each(executor, (scope, Some(db)), |run| run.command(db, ["DBSIZE"], false, 0)).await?;
     replies.iter().map(|reply| u64::try_from(number(reply)?).ok()).sum()
 }
 
@@ -101,7 +136,7 @@ pub(super) async fn counts(mode: &Mode) -> Option<BTreeMap<String, [u64; 2]>> {
             all.filter(|(_, it)| it[0] > 0).map(|(db, it)| (format!("db{db}"), it)).collect(),
         );
     }
-    for reply in of_each(mode.chains()?, RunWriter::keyspace).await? {
+    for reply in of_each(mode.chains()?, (Scope::usual(mode), None), RunWriter::keyspace).await? {
         for (db, fields) in str::from_utf8(&reply).ok()?.lines().filter_map(|it| it.split_once(':'))
         {
             let numbers =
@@ -113,13 +148,24 @@ pub(super) async fn counts(mode: &Mode) -> Option<BTreeMap<String, [u64; 2]>> {
     Some(counts)
 }
 
-/// Sends a read to every chain, and returns the content of each integer or bulk reply.
-async fn of_each(executor: &Executor, write: impl FnOnce(&mut RunWriter)) -> Option<Vec<Vec<u8>>> {
-    let (item, mut replies) = (encoded(write), Vec::new());
-    for chain in 0..executor.node().count() {
-        let answers = executor.ask(chain, Some(Reads::Any), &item).await.ok()?;
-        let Answer::Reply(reply) = Answers::new(&answers).next()? else { return None };
-        replies.push(content(reply)?.to_vec());
-    }
-    Some(replies)
+/// Sends a read to each chain of a database, and returns the content of each integer or bulk reply.
+async fn of_each(
+    executor: &Executor,
+    (scope, db): (Scope, Option<u8>),
+    write: impl FnOnce(&mut RunWriter),
+) -> Option<Vec<Vec<u8>>> {
+    let (item, options) =
+        (&encoded(write), RunOptions { reads: Some(Reads::Any), ..Default::default() });
+    let attempt = |map: Arc<ShardMap>| async move {
+        let mut all = Vec::new();
+        for chain in scope.chains(&map, db) {
+            all.push(executor.ask_by(&map, chain, options, item).await?);
+        }
+        Ok(all)
+    };
+    let content = |answers: &Value| match Answers::new(answers).next()? {
+        Answer::Reply(reply) => content(reply).map(Vec::from),
+        _ => None,
+    };
+    executor.by_one_map(attempt).await.ok()?.iter().map(content).collect()
 }

@@ -51,4 +51,9 @@ impl Mode {
     pub fn sends_by_key(&self) -> bool {
         matches!(self, Mode::Ring(_) | Mode::Service)
     }
+
+    /// Returns what `INFO` and `HELLO` call the server's mode.
+    pub fn name(&self) -> &'static str {
+        self.chains().and_then(Executor::slot_ranges).map_or("standalone", |_| "cluster")
+    }
 }

@@ -33,6 +33,8 @@ pub(super) struct Settings {
     pub(super) db: u8,
     /// Whether the client has asked `SENTINEL` for a master.
     pub(super) is_of_sentinel: bool,
+    /// Whether commands without keys cover all chains, even in cluster mode.
+    pub(super) covers_all_chains: bool,
     pub(super) subscriptions: Subscriptions,
     pub(super) transaction: Transaction,
     pub(super) tracking: Option<Box<Tracking>>,
@@ -94,7 +96,6 @@ pub(super) struct Encoded {
     pub(super) after: usize,
     pub(super) count: usize,
     pub(super) items: RunWriter,
-    pub(super) chain: Option<usize>,
     /// The user whose rights were checked.
     pub(super) user: Option<Arc<User>>,
     pub(super) needs: Needs,

@@ -9,7 +9,6 @@ pub(super) use tally::Tally;
 use super::item::Item;
 use super::mode::Mode;
 use super::ring;
-use super::service::DynService;
 use super::words::check_length;
 use chainring_commands::{Fact, Reply, Spec};
 use chainring_model::chain::Reads;
@@ -74,7 +73,8 @@ impl Split {
         };
         let item = move |(key, value): Part| {
             let (node, words) = (executor.node(), [name, &key].into_iter().chain(value.as_deref()));
-            let item = Item::new(node.place(&key), reads, |run| run.command(db, words, false, 0));
+            // The connection finds the chain of a part when it queues it.
+            let item = Item::new(0, reads, |run| run.command(db, words, false, 0));
             // On a ring, every command transfers the stored value between nodes.
             let moves_value = kind == Kind::Get || mode.is_ring();
             let stored = if moves_value { node.size_hint(&key) } else { 0 };
@@ -86,11 +86,11 @@ impl Split {
 }
 
 /// Splits a command into per-key parts. Refuses the whole command if any part is certain to be
-/// refused.
+/// refused, also because `full` gives a reason not to store its key.
 pub(super) fn parts(
     kind: Kind,
     words: &[&[u8]],
-    service: &dyn DynService,
+    full: &dyn Fn(&Key) -> Option<String>,
     (longest_key, longest_value): (usize, usize),
 ) -> Result<Vec<Part>, Reply> {
     let parts: Vec<Part> = if kind == Kind::Set {
@@ -109,14 +109,14 @@ pub(super) fn parts(
         check_length("key", key, longest_key)?;
         if let Some(value) = value {
             check_length("value", value, longest_value)?;
-            check_space(service, key)?;
+            check_space(full(key))?;
         }
     }
     Ok(parts)
 }
 
-/// Refuses to add data under a key whose disk is nearly full.
-pub(super) fn check_space(service: &dyn DynService, key: &Key) -> Result<(), Reply> {
+/// Refuses to add data if there is a reason why the disk is nearly full.
+pub(super) fn check_space(full: Option<String>) -> Result<(), Reply> {
     let refusal = |why| Reply::Error(format!("OOM command not allowed while {why}").into());
-    service.full(key).map(refusal).map_or(Ok(()), Err)
+    full.map(refusal).map_or(Ok(()), Err)
 }

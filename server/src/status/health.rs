@@ -39,6 +39,8 @@ pub struct NodeHealth {
     pub heard_actors: BTreeSet<u32>,
     /// Its links to the nodes that answer, in the order of their numbers.
     pub links: Vec<MeasuredLink>,
+    /// The size of its replica's store on the disk, in bytes.
+    pub store_bytes: Option<u64>,
     /// The median of its recent syncs in microseconds, unless there were hardly any.
     pub sync_median_us: Option<u64>,
     /// The members of its chain whose disk or links are far worse than the others'.

@@ -1,24 +1,48 @@
-//! The host names of the cluster file that this process has read. A [`NodeConfig`] has no room for
-//! them, and commands pass nothing else around.
+//! The host names and zones of the cluster file that this process has read. A [`NodeConfig`] has no
+//! room for them, and commands pass nothing else around.
 
 use chainring::address::Address;
-use chainring::config::{Cluster, NodeConfig, Tuning, UNRESOLVED};
+use chainring::config::{Addresses, Cluster, NodeConfig, Tuning, UNRESOLVED};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-/// Each node's `resp`, by its number and its replica.
-static RESP: Mutex<BTreeMap<(u32, u32), Address>> = Mutex::new(BTreeMap::new());
+/// Each node's addresses, by its number and its replica.
+static ALL: Mutex<BTreeMap<(u32, u32), Addresses>> = Mutex::new(BTreeMap::new());
 
 /// Keeps the names of a cluster file.
 pub(super) fn remember(cluster: &Cluster, tuning: &Tuning) {
-    let named =
-        cluster.nodes.iter().map(|node| ((node.id, node.replica), tuning.addresses(node).resp));
-    RESP.lock().unwrap_or_else(PoisonError::into_inner).extend(named);
+    let named = cluster.nodes.iter().map(|node| ((node.id, node.replica), tuning.addresses(node)));
+    ALL.lock().unwrap_or_else(PoisonError::into_inner).extend(named);
+}
+
+fn of(node: &NodeConfig) -> Option<Addresses> {
+    ALL.lock().unwrap_or_else(PoisonError::into_inner).get(&(node.id, node.replica)).cloned()
 }
 
 /// Where clients reach a node, as its cluster file says it.
 pub fn resp(node: &NodeConfig) -> Address {
-    let all = RESP.lock().unwrap_or_else(PoisonError::into_inner);
-    let named = all.get(&(node.id, node.replica)).filter(|_| node.resp == UNRESOLVED);
-    named.cloned().unwrap_or_else(|| node.resp.into())
+    let named = of(node).filter(|_| node.resp == UNRESOLVED);
+    named.map_or_else(|| node.resp.into(), |it| it.resp)
+}
+
+/// Returns a node's zone, if it has one.
+pub fn zone(node: &NodeConfig) -> Option<String> {
+    of(node)?.zone
+}
+
+/// Returns a tuning that has the addresses and zones of a cluster's nodes.
+pub fn tuning(cluster: &Cluster) -> Tuning {
+    let known = cluster.nodes.iter().filter_map(|node| Some((node.id, of(node)?)));
+    known.fold(Tuning::default(), |tuning, (id, addresses)| tuning.with_addresses(id, addresses))
+}
+
+/// Reorders nodes so that their zones take turns. `taken` are nodes that count as earlier ones.
+pub fn alternate_zones(cluster: &Cluster, taken: &[u32], nodes: &mut [u32]) {
+    let mut seen = BTreeMap::new();
+    let mut turn = |id: &u32| {
+        let earlier = seen.entry(cluster.node(*id).ok().and_then(zone)).or_insert(0);
+        std::mem::replace(earlier, *earlier + 1)
+    };
+    taken.iter().for_each(|id| _ = turn(id));
+    nodes.sort_by_cached_key(turn);
 }

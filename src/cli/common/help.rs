@@ -8,6 +8,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Get started", &["demo", "cluster"]),
     ("Run a cluster", &["node", "status", "plan", "init", "compact"]),
     ("Change membership", &["join", "move", "leave", "forget", "coordinators"]),
+    ("Grow beyond one chain", &["chains"]),
     ("Recover from lost disks", &["replace", "force-remove", "recover"]),
     ("Manage users and keys", &["passwd", "keygen"]),
     ("Back up and restore", &["backup", "restore", "verify", "export", "import"]),

@@ -180,12 +180,24 @@ impl<'a> Change<'a> {
     /// # Errors
     /// When the file cannot be written, or the nodes refuse the change.
     pub fn commit(&self, text: &str) -> Result<usize, String> {
+        let (members, has_removal) = self.members_of(text)?;
+        let told = self.known.tell(&members, has_removal)?;
+        write(self.file, text).map(|()| told)
+    }
+
+    /// Commits a text that lacks a chain without keys. Its nodes run, and need no check.
+    pub fn commit_unchecked(&self, text: &str) -> Result<usize, String> {
+        let told = self.known.relay(&self.members_of(text)?.0);
+        write(self.file, text).map(|()| told)
+    }
+
+    /// Returns the members of a new text, and whether it forgets any node.
+    fn members_of(&self, text: &str) -> Result<(Members, bool), String> {
         let (newer, mut members) = (file::parse(text, self.file)?, Members::of_file(text)?);
         let is_gone = |node: &&NodeConfig| newer.node(node.id).is_err();
         let gone: Vec<_> = self.cluster.nodes.iter().filter(is_gone).collect();
         gone.iter().for_each(|node| members.forget(node));
-        let told = self.known.tell(&members, !gone.is_empty())?;
-        write(self.file, text).map(|()| told)
+        Ok((members, !gone.is_empty()))
     }
 }
 

@@ -42,6 +42,7 @@ pub struct Newcomer {
     pub udp: Option<Address>,
     pub resp: Option<Address>,
     pub listen: Listen,
+    pub zone: Option<String>,
 }
 
 /// A node that was added.
@@ -161,8 +162,30 @@ impl Newcomer {
             with_port(resp, resp_listen, |at| TcpListener::bind(at)?.local_addr())?,
         );
         (addresses.udp_listen, addresses.resp_listen) = (udp_listen, resp_listen);
+        addresses.zone.clone_from(&self.zone);
         Ok(addresses)
     }
+}
+
+/// Returns the text of a cluster file with one more chain. With `is_local`, it creates the stores
+/// of that chain's nodes.
+pub fn add_chain(
+    file: &Path,
+    text: &str,
+    addresses: Vec<Addresses>,
+    coordinators: usize,
+    is_local: bool,
+) -> Result<String, String> {
+    let (base, wrong) = (base_of(file), |error| explain(&error, file));
+    let mut text =
+        Cluster::add_chain(text, addresses, coordinators, (base, fastrand::u32(..GAPS)))?;
+    let (cluster, tuning) =
+        (Cluster::parse(&text).map_err(wrong)?, Tuning::parse(&text).map_err(wrong)?);
+    for node in cluster.nodes_of(cluster.chains().count() as u32).filter(|_| is_local) {
+        let identity = directories::create_stores((&cluster, &tuning), node, base, "init")?;
+        text = Cluster::with_store(&text, node.id, &identity)?;
+    }
+    Ok(text)
 }
 
 /// Returns the host of `udp` with the client port that all nodes use, if it is free there.

@@ -2,7 +2,7 @@
 //! from then on only read.
 
 use crate::cli::common::directories;
-use crate::cli::common::file::{CLUSTER_FILE, read};
+use crate::cli::common::file::{CLUSTER_FILE, explain, read_text};
 use chainring::config::{
     Cluster, DoorConfig, GivenOut, KEY_FILE, NodeConfig, PerChain, Protocol, RingConfig,
     TimeoutsConfig, Tuning, write,
@@ -49,6 +49,10 @@ pub struct Plan {
     pub coordinators: Option<u32>,
     /// The first node's port for Redis clients; 0 for any that are free; 6380 by default.
     pub resp_port: Option<u16>,
+    /// Whether keys are placed by slot, and each chain is a shard for clients in cluster mode.
+    pub cluster_mode: bool,
+    /// How many zones the nodes are said to be in, in turn; none by default.
+    pub zones: Option<u32>,
 }
 
 /// A cluster that was either read from disk, or planned and not written yet.
@@ -56,6 +60,7 @@ pub struct Plan {
 pub struct Draft {
     cluster: Cluster,
     is_fresh: bool,
+    plan: Plan,
 }
 
 /// The default client port of the first node.
@@ -77,13 +82,23 @@ impl Plan {
         }
         let file = dir.join(CLUSTER_FILE);
         if file.exists() {
-            let cluster = read(&file)?;
+            let (text, cluster) = read_text(&file)?;
+            let tuning = Tuning::parse(&text).map_err(|error| explain(&error, &file))?;
+            if self.cluster_mode && !tuning.has_cluster_mode()
+                || self.zones.is_some() && cluster.zones(&tuning).is_empty()
+            {
+                return Err(format!(
+                    "--cluster-mode and --zones apply only to a new cluster, and {} holds one \
+                     without: see docs/operating/growing.md",
+                    dir.display()
+                ));
+            }
             self.compare(&cluster, dir)?;
-            return Ok(Draft { cluster, is_fresh: false });
+            return Ok(Draft { cluster, is_fresh: false, plan: *self });
         }
         let mut cluster = self.make()?;
         choose_ports(&mut cluster, self.resp_port.unwrap_or(RESP_PORT))?;
-        Ok(Draft { cluster, is_fresh: true })
+        Ok(Draft { cluster, is_fresh: true, plan: *self })
     }
 
     /// Builds a new cluster, without ports. Replicas get the first `Id`s, then gateways, listeners,
@@ -93,6 +108,9 @@ impl Plan {
         let ring = match self.protocol {
             Protocol::Chain if self.replicas.is_some() || self.tokens.is_some() => {
                 return Err(OF_A_RING.to_string());
+            }
+            Protocol::Ring if self.cluster_mode => {
+                return Err("--cluster-mode does not apply to a ring; remove it".to_string());
             }
             Protocol::Ring if chains != 1 => {
                 return Err("--chains does not apply to a ring; remove it".to_string());
@@ -168,6 +186,21 @@ impl Plan {
         })
     }
 
+    /// Returns a new cluster's tuning. Several chains get hash tags, unless they get slots.
+    pub fn tuning(&self, cluster: &Cluster) -> Tuning {
+        let mut tuning = match cluster.chains().count() {
+            _ if self.cluster_mode => Tuning::default().with_cluster_mode(),
+            1 => Tuning::default(),
+            _ => Tuning::default().with_hash_tags(true),
+        };
+        for (node, zone) in cluster.nodes.iter().zip((1..=self.zones.unwrap_or(0)).cycle()) {
+            let mut addresses = tuning.addresses(node);
+            addresses.zone = Some(format!("zone-{zone}"));
+            tuning = tuning.with_addresses(node.id, addresses);
+        }
+        tuning
+    }
+
     /// Refuses options that contradict the existing cluster.
     fn compare(&self, cluster: &Cluster, dir: &Path) -> Result<(), String> {
         if cluster.protocol != self.protocol {
@@ -232,7 +265,7 @@ impl Draft {
     /// Makes the file and the stores, if they are not there, or else sees whether the ports are
     /// free.
     pub fn settle(self, dir: &Path) -> Result<Cluster, String> {
-        let Draft { mut cluster, is_fresh } = self;
+        let Draft { mut cluster, is_fresh, plan } = self;
         let file = dir.join(CLUSTER_FILE);
         let make_key = || cluster.make_key(dir).map_err(|error| error.to_string());
         if !is_fresh {
@@ -255,7 +288,7 @@ impl Draft {
             .map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
         make_key()?;
         directories::begin_cluster(&cluster, dir)?;
-        let tuning = tuning_of_new(&cluster);
+        let tuning = plan.tuning(&cluster);
         // The file is written last, so that a directory with a file has all its stores.
         for number in 0..cluster.nodes.len() {
             let node = &cluster.nodes[number];
@@ -267,14 +300,6 @@ impl Draft {
             .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
         directories::finish_cluster(&cluster, dir);
         Ok(cluster)
-    }
-}
-
-/// Returns a new cluster's tuning: several chains get hash tags.
-pub fn tuning_of_new(cluster: &Cluster) -> Tuning {
-    match cluster.chains().count() {
-        1 => Tuning::default(),
-        _ => Tuning::default().with_hash_tags(true),
     }
 }
 

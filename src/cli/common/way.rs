@@ -68,8 +68,17 @@ pub fn connect_to_any(cluster: &Cluster, patience: Duration) -> Result<Connectio
     let Some(node) = chosen else {
         return Err(format!("no node of the cluster answers; {}", refusal.unwrap_or(why)));
     };
-    connect(cluster, node, patience)?
+    let connected = connect(cluster, node, patience)?;
+    let connected = connected.and_then(|mut it| cover_all_chains(&mut it).map(|()| it));
+    connected
         .map_err(|error| format!("node {}: {}", node.id, Failure::of(cluster, node, &error).why))
+}
+
+/// Makes a connection's listings cover all chains, even in cluster mode. An earlier release has no
+/// such mode, and refuses the command.
+pub fn cover_all_chains(connection: &mut Connection) -> RedisResult<()> {
+    let done = redis::cmd("CHAINRING").arg("ALLCHAINS").exec(connection);
+    done.or_else(|error| if error.code() == Some("ERR") { Ok(()) } else { Err(error) })
 }
 
 /// How long a node is tried before the next one is.

@@ -4,6 +4,7 @@
 //! changed, sees the answers of all nodes, and also protects nodes of earlier releases.
 
 use super::group::{AGAIN, Group, is_running};
+use crate::cli::common::addresses;
 use crate::cli::common::members::Change;
 use crate::cli::status::{self, Report, RingReport};
 use chainring::config::{Cluster, NodeConfig, Protocol};
@@ -66,7 +67,8 @@ fn chain_view(cluster: &Cluster, chain: u32) -> Result<chain::View, String> {
     Ok(chain::View::new(chain.epoch, members.collect()))
 }
 
-/// Rebuilds the old ring of the newest view. A member's tokens follow from its id.
+/// Rebuilds the old ring of the newest view. A member's tokens follow from its id. With zones
+/// they also depend on earlier views, so this ring is only similar, and the nodes decide.
 fn ring_view(cluster: &Cluster) -> Result<ring::View, String> {
     let report = RingReport::of(cluster, &status::ask_each(cluster)?);
     let ids = |is_wanted: fn(&&status::NodeOfRing) -> bool| {
@@ -74,6 +76,9 @@ fn ring_view(cluster: &Cluster) -> Result<ring::View, String> {
     };
     let members = ids(|node| node.is_holder() || node.is_given_up());
     let old = ring::Ring::with(members, cluster.ring.tokens, report.replicas);
+    let mut zones = cluster.zones(&addresses::tuning(cluster));
+    zones.retain(|replica, _| old.has(*replica));
+    let old = old.spread(&zones).filter(|it| it.members() == old.members()).unwrap_or(old);
     let lost = ids(|node| node.is_given_up()).collect();
     Ok(ring::View { lost, ..ring::View::stable(report.epoch, old) })
 }

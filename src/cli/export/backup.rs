@@ -3,11 +3,14 @@
 
 use super::{Export, now};
 use crate::cli::common::archive::{Manifest, Moment, Packer};
+use crate::cli::common::chains::{self, Refusal};
 use crate::cli::common::pages::PATIENCE;
 use crate::cli::common::{Where, failure, login, output, way};
 use chainring::config::{Cluster, NodeConfig, Protocol};
 use chainring::files::Access;
 use chainring_client::Connection;
+use chainring_commands::move_state::{Role, Status};
+use chainring_commands::shard_map::ShardMap;
 use chainring_tools::snapshot::{copy, request};
 use clap::Args;
 use redis::RedisError;
@@ -35,6 +38,9 @@ pub struct BackupArgs {
 /// For how long the members of a chain are asked again, as they may be changing their view.
 const RETRYING: Duration = Duration::from_secs(10);
 
+const MOVED: &str = "no backup was written, because keys have changed their chain meanwhile: run \
+    this command again when the move has ended";
+
 /// Writes the file, which has its name when it is complete.
 pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
     let cluster = args.cluster.read()?;
@@ -55,6 +61,11 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
         request().exec(&mut connection).map_err(|error| explain(&error))?;
         export.databases(&mut connection, None).map_err(|it| it.explain(explain))?;
     } else {
+        let map = settled_map(&cluster, &left_out)?;
+        let is_plain = |it: &ShardMap| {
+            it.base().placement().is_some() && it.active().len() == cluster.chains().count()
+        };
+        map.iter().filter(|it| it.number > 0 || !is_plain(it)).for_each(|it| manifest.set_map(it));
         for chain in cluster.chains().filter(|chain| !left_out.contains(chain)) {
             let is_meant = |node: &&NodeConfig| {
                 chosen.is_none_or(|chosen| chosen.chain != chain || chosen.id == node.id)
@@ -65,6 +76,9 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
             let (mut connection, index) =
                 begin(&cluster, chain, &nodes).map_err(|why| why + advice)?;
             manifest.chains.push(Moment { chain, index, at: time() });
+            if map.is_some() && settled_map(&cluster, &left_out)? != map {
+                return Err(MOVED.to_string());
+            }
             if Some(chain) == cluster.chains().next() {
                 manifest.notifications = notifications(&mut connection, has_several)?;
             }
@@ -77,6 +91,34 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
     file.finish()?;
     say!("{} has {}", args.file.display(), manifest.describe());
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the map of a cluster whose keys can move, at a time when each key is in a chain.
+fn settled_map(cluster: &Cluster, left_out: &[u32]) -> Result<Option<ShardMap>, String> {
+    let began = Instant::now();
+    while cluster.chains().count() > 1 {
+        let status = match chains::status(cluster) {
+            Ok((_, status)) if status.can_move => status,
+            Ok(_) | Err(Refusal::Old) => break,
+            Err(refusal) => return Err(format!("no backup was written: {}", refusal.why())),
+        };
+        let is_sealed = |it: &Status| matches!(it.ownership.role, Role::Sealed(..));
+        let is_silent =
+            |chain: u32| status.chains.get(chain as usize - 1).is_none_or(Option::is_none);
+        let is_unknown =
+            cluster.chains().any(|chain| !left_out.contains(&chain) && is_silent(chain));
+        // A source that does not answer may have sealed the move of a target that does.
+        let is_moving = status.chains.iter().flatten().any(|it| it.ownership.plan().is_some());
+        let may_be_sealed = is_unknown && is_moving;
+        if !may_be_sealed && !status.chains.iter().flatten().any(is_sealed) {
+            return Ok(Some(status.map));
+        }
+        if began.elapsed() > RETRYING {
+            return Err(MOVED.to_string());
+        }
+        std::thread::sleep(RETRYING / 50);
+    }
+    Ok(None)
 }
 
 /// Returns the chains that are not among the `chosen` ones, if any are chosen.

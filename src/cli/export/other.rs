@@ -2,6 +2,7 @@
 //! may lack.
 
 use crate::cli::common::source::Source;
+use crate::cli::common::way;
 use chainring_client::Connection;
 use redis::{InfoDict, RedisResult, Value};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +29,12 @@ impl Server {
     pub fn connect(source: Source) -> Result<Self, String> {
         let connection = source.connect()?;
         let mut server = Server { source, connection, info: None, databases: None };
-        server.refresh().map(|()| server)
+        server.refresh()?;
+        if server.is_chainring() {
+            let covers = way::cover_all_chains(&mut server.connection);
+            covers.map_err(|error| server.source.explain(&error))?;
+        }
+        Ok(server)
     }
 
     /// Asks for `INFO` again.
@@ -107,7 +113,7 @@ impl Server {
 
     /// Of a Redis Cluster: its masters, and how many slots none of them has.
     pub fn shards(&mut self) -> RedisResult<Option<(Shards, u64)>> {
-        if self.field("cluster_enabled").as_deref() != Some("1") {
+        if self.field("cluster_enabled").as_deref() != Some("1") || self.is_chainring() {
             return Ok(None);
         }
         let ranges: Vec<Vec<Value>> =

@@ -5,7 +5,8 @@ use super::redis_files::Item;
 use crate::cli::common::keys::{Command, Counted, DATABASES};
 use chainring::config::Protocol;
 use chainring_commands::limits::KEY_BYTES;
-use chainring_commands::{Placement, SCRIPT_BYTES, Spec, lookup};
+use chainring_commands::shard_map::ShardMap;
+use chainring_commands::{SCRIPT_BYTES, Spec, lookup};
 use chainring_tools::log::Logged;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ const KINDS: usize = 100;
 pub struct Contents {
     is_ring: bool,
     /// How keys are spread, if there are several chains.
-    pub placement: Option<Placement>,
+    pub placement: Option<ShardMap>,
     /// Whether its log has a command such as `FLUSHALL`, which deletes keys without naming them.
     pub empties: bool,
     /// How many keys are to be written.
@@ -74,8 +75,9 @@ impl Contents {
     }
 
     fn spans_chains(&self, command: &Logged) -> bool {
-        self.placement.filter(|_| part_width(command).is_none()).is_some_and(|chains| {
-            keys(command).windows(2).any(|it| chains.place(it[0]) != chains.place(it[1]))
+        self.placement.as_ref().filter(|_| part_width(command).is_none()).is_some_and(|map| {
+            let place = |key| map.place(command.db as u8, key);
+            keys(command).windows(2).any(|it| place(it[0]) != place(it[1]))
         })
     }
 

@@ -7,7 +7,7 @@ use super::backup::Backup;
 use super::fit::Contents;
 use super::staging::Staging;
 use super::writes::Writes;
-use super::{has_keys, write};
+use super::{has_keys, placement, write};
 use crate::cli::common::archive::Archive;
 use crate::cli::common::file::{USUAL_DIR, find, read};
 use crate::cli::common::keys::DATABASES;
@@ -19,6 +19,7 @@ use crate::cli::common::{login, way};
 use crate::cli::me;
 use chainring::config::{Cluster, Protocol};
 use chainring::local::processes::{How, Processes};
+use chainring_commands::shard_map::Hashing;
 use clap::Args;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -75,9 +76,14 @@ pub fn run(args: &RestoreArgs) -> Result<ExitCode, String> {
     let usual = if had == 0 { Protocol::Ring } else { Protocol::Chain };
     let protocol = args.protocol.map_or(usual, Protocol::from);
     let chains = args.chains.unwrap_or(if protocol == Protocol::Chain { had.max(1) } else { 1 });
-    let (nodes, resp_port) = (args.nodes.or(Some(3 * chains)), args.resp_port);
-    let plan = Plan { protocol, nodes, chains: Some(chains), resp_port, ..Plan::default() };
-    create(&args.dir, &plan, archive)?;
+    let base = archive.manifest.map().map(|map| map.base()).filter(|_| protocol == Protocol::Chain);
+    // Chains that were added later are added again, so that they can also be removed again.
+    let first = base.filter(|_| args.nodes.is_none()).map_or(chains, |it| it.chains.min(chains));
+    let (nodes, resp_port) = (args.nodes.or(Some(3 * first)), args.resp_port);
+    let cluster_mode = base.is_some_and(|base| base.hashing == Hashing::Slot);
+    let plan =
+        Plan { protocol, nodes, chains: Some(first), resp_port, cluster_mode, ..Plan::default() };
+    create(&args.dir, (&plan, chains), archive)?;
     say!("Restored {description}");
     say!("Start it with `{} cluster {} --dir {}`.", me(), protocol.name(), args.dir.display());
     Ok(ExitCode::SUCCESS)
@@ -88,7 +94,7 @@ fn nothing(why: String) -> String {
 }
 
 /// Makes a cluster on this machine, runs it until it has all keys, and moves it to `dir`.
-fn create(dir: &Path, plan: &Plan, archive: Archive) -> Result<(), String> {
+fn create(dir: &Path, (plan, chains): (&Plan, u32), archive: Archive) -> Result<(), String> {
     let failed = |error: io::Error| nothing(format!("cannot create {}: {error}", dir.display()));
     if !Staging::make_room(dir).map_err(failed)? {
         return Err(nothing(format!("{} is not empty: choose another --dir", dir.display())));
@@ -97,7 +103,10 @@ fn create(dir: &Path, plan: &Plan, archive: Archive) -> Result<(), String> {
     let mut source = Source::of(archive, plan.protocol)?;
     let staging = Staging::create(dir).map_err(failed)?;
     let built = staging.cluster();
-    let cluster = draft.settle(&built).map_err(nothing)?;
+    let cluster = draft
+        .settle(&built)
+        .and_then(|_| placement::add_chains(&built, chains))
+        .map_err(nothing)?;
     let mut processes = Processes::new(&built, How::default());
     // The new cluster has no users, whichever the environment names for the old one.
     login::go_without();
@@ -135,6 +144,9 @@ impl Source {
                  user with the permissions `admin` and `write`, and restore again"
                     .to_string(),
             ));
+        }
+        if let Some(map) = self.archive.manifest.map() {
+            placement::repeat(cluster, &map).map_err(nothing)?;
         }
         // The marker expires, since a cluster that lacks only a few keys may be put to use.
         self.ask_marker(cluster, "SET", &["incomplete", "EX", "3600"])?;

@@ -12,9 +12,9 @@ use crate::cli::common::plural::count;
 use crate::cli::common::way;
 use chainring::config::Cluster;
 use chainring_client::Connection;
-use chainring_commands::Placement;
 use chainring_commands::import_state::plan::{self, History, Load};
 use chainring_commands::import_state::{COMPLETE, ImportState};
+use chainring_commands::shard_map::ShardMap;
 use chainring_tools::log::{self, Logged};
 use chainring_tools::sorter;
 use redis::{ConnectionLike, FromRedisValue, RedisError, RedisResult};
@@ -40,8 +40,9 @@ const TWO_WRITERS: &str = "The import has ended, and the clients' writes stay. I
 
 #[derive(Default)]
 struct Chain {
-    /// A key that the cluster sends to this chain.
+    /// A key that the cluster sends to this chain, and its database.
     key: String,
+    db: u8,
     /// As last read, with the position that this process has stored since.
     state: ImportState,
     batch: Vec<Logged>,
@@ -61,7 +62,8 @@ pub struct Totals {
 pub struct Target {
     cluster: Cluster,
     connection: Connection,
-    placement: Placement,
+    map: ShardMap,
+    /// The [active](ShardMap::active) chains.
     chains: Vec<Chain>,
     bytes: usize,
     named: usize,
@@ -77,8 +79,8 @@ pub struct Target {
 
 impl Target {
     /// Connects and reads the state. A new cluster takes a moment to reach its feature level.
-    pub fn connect(cluster: Cluster, hash_tags: bool) -> Result<Self, String> {
-        let (mut target, began) = (Target::open(cluster, hash_tags)?, Instant::now());
+    pub fn connect(cluster: Cluster, map: &ShardMap) -> Result<Self, String> {
+        let (mut target, began) = (Target::open(cluster, map)?, Instant::now());
         let mut has_said = false;
         while let Err(why) = target.read_state() {
             if why != OLD_LEVEL || began.elapsed() > PATIENCE {
@@ -93,18 +95,24 @@ impl Target {
     }
 
     /// Connects without reading the state.
-    pub fn open(cluster: Cluster, hash_tags: bool) -> Result<Self, String> {
-        let placement = Placement { chains: cluster.chains().count() as u32, hash_tags };
-        let chains = (0..placement.chains).flat_map(|chain| {
-            let mut keys = (0..u32::MAX).map(|number| number.to_string());
-            let key = keys.find(|key| placement.place(key.as_bytes()) == chain)?;
-            Some(Chain { key, ..Chain::default() })
-        });
-        let (chains, connection) = (chains.collect(), way::connect_to_any(&cluster, PATIENCE)?);
+    pub fn open(cluster: Cluster, map: &ShardMap) -> Result<Self, String> {
+        let chain = |chain: &u32| {
+            let found =
+                map.key_in(*chain).and_then(|(db, key)| Some((db, String::from_utf8(key).ok()?)));
+            let (db, key) = found.ok_or_else(|| {
+                format!(
+                    "chain {} has to own some keys whose names are text: move some to it",
+                    chain + 1
+                )
+            })?;
+            Ok(Chain { key, db, ..Chain::default() })
+        };
+        let chains = map.active().iter().map(chain).collect::<Result<_, String>>()?;
+        let connection = way::connect_to_any(&cluster, PATIENCE)?;
         Ok(Target {
             cluster,
             connection,
-            placement,
+            map: map.clone(),
             chains,
             bytes: 0,
             named: 0,
@@ -279,7 +287,11 @@ impl Target {
         for part in arguments.chunks(width).chain(arguments.is_empty().then_some(arguments)) {
             let part = || Logged { words: [name, part].concat(), ..command };
             match keys(&part()).first() {
-                Some(key) => self.chains[self.placement.place(key) as usize].batch.push(part()),
+                Some(key) => {
+                    let chain = self.map.place(command.db as u8, key);
+                    let at = self.map.active().partition_point(|other| *other < chain);
+                    self.chains[at].batch.push(part());
+                }
                 None => self.chains.iter_mut().for_each(|chain| chain.batch.push(part())),
             }
         }
@@ -446,8 +458,13 @@ impl Target {
     fn ask<T: FromRedisValue>(&mut self, start: &[&str], batch: &[Logged]) -> RedisResult<T> {
         let (packed, began) = (log::pack(start, batch), Instant::now());
         let mut is_repeated = false;
+        let chain = self.chains.iter().find(|chain| start.get(2) == Some(&chain.key.as_str()));
+        let db = chain.map(|it| it.db).filter(|_| self.chains.iter().any(|it| it.db != 0));
         loop {
-            match self.connection.req_packed_command(&packed).and_then(|it| it.extract_error()) {
+            let selected =
+                db.map_or(Ok(()), |db| redis::cmd("SELECT").arg(db).exec(&mut self.connection));
+            let reply = selected.and_then(|()| self.connection.req_packed_command(&packed));
+            match reply.and_then(|it| it.extract_error()) {
                 Ok(reply) => return Ok(redis::from_redis_value(reply)?),
                 Err(error) if began.elapsed() > 2 * PATIENCE => return Err(error),
                 Err(error) if lacks_level(&error) => return Err(error),

@@ -183,6 +183,15 @@ impl coordinator::View for View {
         (target != self.new).then(|| self.followed_by(target, self.lost.clone()))
     }
 
+    fn next_spread(
+        &self,
+        usual: Option<View>,
+        zones: &coordinator::Zones,
+        reports: &BTreeMap<Id, Report>,
+    ) -> Option<View> {
+        if zones.is_empty() { usual } else { self.next_in_zones(usual, zones, reports) }
+    }
+
     fn heeds(&self, src: Id, report: &Report) -> bool {
         match Reported::decode(report) {
             Reported::Stabilized { epoch } => {

@@ -77,6 +77,17 @@ fn top(cluster: &Cluster) -> Table {
                  as Redis Cluster does. `plan` and `cluster` set it. Stores record it, and a node \
                  refuses a file that says otherwise.",
             ),
+        key("hash-slots", "boolean", "as the stores record it; false for new ones")
+            .rules(Must, Never)
+            .means(
+                "Gives each of the first chains one range of Redis's hash slots, in place of \
+                 `hash-tags`. `--cluster-mode` sets it. Stores record it.",
+            ),
+        key("cluster-mode", "boolean", false).tried_with("true").means(
+            "Chains only. Presents each chain as a shard of Redis Cluster, so that \
+             [clients spread their load](operating/growing.md#clients-in-cluster-mode). Refused \
+             until each slot has one chain.",
+        ),
         key("answer-as-redis", "boolean", false).tried_with("true").means(
             "Makes `HELLO` and `INFO` report Redis 7.4.0, which redis-py demands for its \
              [cache](operating/caching.md).",
@@ -317,8 +328,11 @@ fn node(cluster: &Cluster) -> Table {
         key("resp-listen", "IP address and port", "`resp`")
             .rules(No, Restart)
             .means("Where it listens for Redis clients."),
+        key("zone", "string", "none").rules(No, Live).means(
+            "The [zone](operating/growing.md#zones) of its machine: nodes that may fail together.",
+        ),
         key("moves", "integer", 0).rules(No, Live).means(
-            "How often `chainring move` has changed these four keys. A table with more moves \
+            "How often `chainring move` has changed these five keys. A table with more moves \
              overrides them on all nodes.",
         ),
         key("replica", "actor id", "required")

@@ -12,18 +12,27 @@ mod status;
 mod warnings;
 
 use crate::node::chain::ChainProtocol;
-use crate::node::operate::{AuditLink, Context, Operate};
+use crate::node::operate::{AuditLink, Context, Harm, Operate};
 use crate::node::protocol::Role;
 use crate::node::shaper::Heartbeats;
 use crate::resp::{Executor, Lines, MembershipRequest};
 use crate::status::NodeHealth;
-use chainring_model::chain::Msg;
+use chainring_model::chain::{Msg, View};
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 
 impl Operate for ChainProtocol {
+    const SPREAD_ADVICE: &'static str = "add a member in another zone with `chainring join --zone`";
+
+    fn harm(node: &Context<Self>, view: &View, lost: &BTreeSet<Id>) -> Option<Harm> {
+        let left = view.chain.iter().filter(|id| !lost.contains(id)).count();
+        let copies = node.with_roster(|cluster| cluster.copies(node.node.chain));
+        let harm = if left == 0 { Harm::Loses } else { Harm::Stops };
+        (left < view.chain.len() && left < copies).then_some(harm)
+    }
+
     fn executor(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Executor> {
         Some(backend::start(node, tasks))
     }

@@ -2,6 +2,7 @@
 //! stops the node when it is removed from the cluster. [`standing`] makes both decisions.
 
 use super::Membership;
+use crate::config::OTHER_CHAINS;
 use crate::members::{Members, UNCONFIRMED};
 use crate::status::me;
 use chainring_model::roster::{Record, Standing, standing};
@@ -31,6 +32,9 @@ impl Membership {
                 Standing::Serves => return self.confirm().map(|()| None),
                 Standing::Removed => return Err(self.until_removed().await),
                 Standing::LostStore(peer) => return Ok(Some(peer)),
+                Standing::Waits(_) if self.lock().has_other_chains => {
+                    return Err(format!("in the cluster file, {OTHER_CHAINS}"));
+                }
                 Standing::Waits(nodes) if Instant::now() >= log_at => {
                     log_at += LOG_AFTER[1];
                     warn!(
@@ -63,6 +67,9 @@ impl Membership {
         if !nodes.iter().filter(|node| node.udp == address).map(|node| node.id).eq([peer]) {
             return;
         }
+        if list.first_chains() != self.own.gateway.iter().count() as u32 {
+            return self.lock().has_other_chains = true;
+        }
         let own = self.own.store.as_deref().unwrap_or_default();
         self.lock().records.insert(peer, Record::of(list.store_of(&self.own), own));
     }
@@ -88,9 +95,9 @@ impl Membership {
 /// Returns the error message for a node that was removed from the cluster.
 pub(super) fn explain_removal(dir: &Path) -> String {
     format!(
-        "the cluster has forgotten this node (by `replace` or `forget`), so it must not serve. \
-         Keep {} until `{me} status` says HEALTHY. To use this machine again, add a new node with \
-         `{me} join`",
+        "the cluster has forgotten this node (by `replace`, `forget` or `chains remove`), so it \
+         must not serve. Keep {} until `{me} status` says HEALTHY. To use this machine again, add \
+         a new node with `{me} join`",
         dir.display(),
         me = me()
     )

@@ -13,8 +13,8 @@ use crate::node::session::client::GatewayClient;
 use crate::resp::Lines;
 use crate::status::MeasuredLink;
 use crate::tell;
-use chainring_commands::Placement;
 use chainring_commands::limits::Limits;
+use chainring_commands::shard_map::{Base, Hashing};
 use chainring_runtime::clock::{BootClock, Clock};
 use chainring_runtime::journal::Room;
 use chainring_runtime::transport::Transport;
@@ -32,8 +32,8 @@ pub(crate) struct Context<P: Operate> {
     pub dir: PathBuf,
     /// The client of each chain's gateway, in the order of the chains.
     pub clients: Vec<GatewayClient<P>>,
-    /// Whether Redis hash tags (`{...}`) decide where a key is placed. See [`Context::placement`].
-    pub hash_tags: bool,
+    /// How keys are spread over the chains that the cluster was created with.
+    pub hashing: Hashing,
     pub roster: Roster,
     pub members: Arc<Membership>,
     pub level: Arc<NodeLevel>,
@@ -47,6 +47,8 @@ pub(crate) struct Context<P: Operate> {
     pub room: Room,
     /// For each chain, the nodes whose disks are nearly full.
     pub full: Mutex<Vec<BTreeSet<u32>>>,
+    /// The problems and the warnings about moves of keys, and about what chains have in common.
+    pub of_chains: Mutex<[Vec<String>; 2]>,
     /// Whether this node and the other chains are in contact with their coordinators.
     pub reach: Mutex<Reach>,
     /// The members that slow this node's chain.
@@ -99,15 +101,9 @@ impl<P: Operate> Context<P> {
         vec![("Chainring".to_string(), chainring), ("Transport".to_string(), transport.collect())]
     }
 
-    /// Returns the zero-based index of the chain that holds `key`.
-    pub fn place(&self, key: &[u8]) -> usize {
-        self.placement().place(key) as usize
-    }
-
-    /// Returns how keys are spread over the chains.
-    pub fn placement(&self) -> Placement {
-        let chains = self.clients.len() as u32; // one gateway per chain
-        Placement { chains, hash_tags: self.hash_tags }
+    /// Returns how keys were spread over the chains when the cluster was created.
+    pub fn base(&self) -> Base {
+        Base { chains: self.node.gateway.iter().count() as u32, hashing: self.hashing }
     }
 
     /// Returns the status of the gateway to the chain with the zero-based index `number`.

@@ -106,7 +106,15 @@ impl<P: Operate> Context<P> {
         let Some(forgotten) = forgotten else { return };
         let is_member =
             view.members().contains(&replica) && !view.on_probation().contains(&replica);
-        if is_member && wanted.insert(own) {
+        // A member in a zone without a coordinator has precedence.
+        let zones = self.nodes_by_zone();
+        let mut free = zones.values().filter(|nodes| {
+            nodes.iter().all(|node| !wanted.contains(&node.coordinator_actor()))
+                && nodes.iter().any(|node| view.members().contains(&node.replica()))
+        });
+        let is_preferred = free.clone().next().is_none()
+            || free.any(|it| it.iter().any(|it| it.id == self.node.id));
+        if is_member && is_preferred && wanted.insert(own) {
             wanted.remove(&forgotten);
             self.request(view, wanted);
         }

@@ -35,7 +35,7 @@ impl<P: Operate> Context<P> {
         else {
             return;
         };
-        let mut said = self.with_roster(|cluster| cluster.settings_with(self.hash_tags));
+        let mut said = self.with_roster(|cluster| cluster.settings_with(self.hashing));
         said.insert(DIGEST.to_string(), news.members.to_string());
         said.insert(MEMORY.to_string(), self.members.memory.0.to_string());
         said.extend(news.levels.said());

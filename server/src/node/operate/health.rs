@@ -3,18 +3,23 @@
 use super::contact::CUT_OFF;
 use super::{Context, Operate};
 use crate::mutex::lock;
+use crate::node::protocol::Role;
 use crate::status::{MeasuredLink, NodeHealth, number};
-use chainring_runtime::store::FORMAT;
+use chainring_runtime::store::{DATA, FORMAT};
 use chainring_runtime::transport::WIRE_VERSION;
 use serde::Serialize;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
 
 impl<P: Operate> Context<P> {
     /// Returns the node's current problems and warnings.
     pub fn health(&self) -> NodeHealth {
+        let store = self.dir.join(Role::Replica.name()).join(DATA);
         let mut health = NodeHealth {
             wire_version: Some(WIRE_VERSION.into()),
             store_version: Some(FORMAT),
             http: self.http,
+            store_bytes: fs::metadata(store).ok().map(|file| file.blocks() * 512),
             is_busy: self.activity.grace(&|id| id == self.node.replica()).is_some(),
             heard_actors: self.answering().into_iter().flatten().map(number).collect(),
             links: self.measured_links(),
@@ -28,6 +33,16 @@ impl<P: Operate> Context<P> {
         lock(&self.slow).report(self.node.id, &mut health);
         let tuning = &self.members.tuning;
         health.warnings.extend(tuning.limits.and_then(|limits| limits.warning(tuning.busy())));
+        let [problems, warnings] = lock(&self.of_chains).clone();
+        health.problems.extend(problems);
+        health.warnings.extend(warnings);
+        let chains = self.with_roster(|cluster| cluster.chains().count());
+        if chains > self.clients.len() {
+            health
+                .warnings
+                .push(format!("it has to be restarted before it can reach chain {chains}"));
+        }
+        self.report_zones(&mut health);
         P::health(self, &mut health);
         health
     }

@@ -139,7 +139,7 @@ impl<P: Operate> Context<P> {
     /// Returns this node's values of the settings that must match on all nodes. Encryption keys
     /// appear by name only.
     pub fn settings(&self) -> Settings {
-        let mut settings = self.with_roster(|cluster| cluster.settings_with(self.hash_tags));
+        let mut settings = self.with_roster(|cluster| cluster.settings_with(self.hashing));
         let keys = self.transport.get().map(Transport::keys).unwrap_or_default();
         let keys = if keys.is_empty() { "none".to_string() } else { keys.join(" before ") };
         settings.insert("key".to_string(), keys);

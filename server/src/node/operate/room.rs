@@ -53,13 +53,10 @@ fn announces_full_disk(greeting: &[u8]) -> bool {
 }
 
 impl<P: Operate> Context<P> {
-    /// Returns why no data may be added under `key`, if a disk is nearly full: see
-    /// [`Service::full`](crate::resp::Service::full).
-    pub fn full(&self, key: &[u8]) -> Option<String> {
-        let full = self.lock_full();
-        // Usually no disk is full, and then the key need not be hashed.
-        let nodes = if full.is_empty() { None } else { full.get(self.place(key)) };
-        nodes.filter(|nodes| !nodes.is_empty()).map(nearly_full)
+    /// Returns why no data may be added to the chain with this zero-based index, if a disk is
+    /// nearly full: see [`Service::full`](crate::resp::Service::full).
+    pub fn full(&self, chain: usize) -> Option<String> {
+        self.lock_full().get(chain).filter(|nodes| !nodes.is_empty()).map(nearly_full)
     }
 
     /// Returns the nodes whose nearly full disks make this node refuse writes.

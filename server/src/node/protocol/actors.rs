@@ -1,14 +1,21 @@
 //! Lists a node's actors and their roles.
 
 use super::Protocol;
-use crate::config::{Cluster, NodeConfig};
+use crate::config::{Cluster, NodeConfig, Tuning};
 use crate::resp::DEADLINE;
 use chainring_commands::limits::Memory;
+use chainring_commands::shard_map::Hashing;
 use stateright::actor::Id;
 use std::time::Duration;
 
-/// Suffix of a store's [kind](ActorConfig::kind) in a cluster with hash tags.
-pub(crate) const WITH_HASH_TAGS: &str = " with hash tags";
+/// Returns the suffix of a store's [kind](ActorConfig::kind) that says how keys are placed.
+pub(crate) fn suffix(hashing: Hashing) -> &'static str {
+    match hashing {
+        Hashing::Key => "",
+        Hashing::Tag => " with hash tags",
+        Hashing::Slot => " with hash slots",
+    }
+}
 
 /// The job of an actor within its node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -43,41 +50,42 @@ pub(crate) fn actors<P: Protocol>(
     cluster: &Cluster,
     node: &NodeConfig,
 ) -> Vec<(ActorConfig, P::Actor)> {
-    actors_with::<P>(cluster, node, DEADLINE, None)
+    actors_with::<P>(cluster, &Tuning::default(), node, DEADLINE, None)
 }
 
 /// Builds a node's actors for the driver or a replay, in the order of their stores in the journal.
 pub(crate) fn actors_with<P: Protocol>(
     cluster: &Cluster,
+    tuning: &Tuning,
     node: &NodeConfig,
     deadline: Duration,
     memory: Option<Memory>,
 ) -> Vec<(ActorConfig, P::Actor)> {
-    let chain = node.chain;
+    let (chain, zones) = (node.chain, &cluster.zones(tuning));
     let config = |id, role| ActorConfig { id, role, chain, client: None, deadline, memory };
     let mut configs = vec![config(node.replica(), Role::Replica)];
     configs.extend(node.coordinator().map(|id| config(id, Role::Coordinator)));
     configs.extend(node.member().map(|id| config(id, Role::Member)));
-    let gateways = node.gateways().zip(node.doors()).zip(cluster.chains());
-    configs.extend(gateways.map(|((id, client), chain)| ActorConfig {
-        id,
-        role: Role::Gateway,
+    let gateways = cluster.gateways_of(node).zip(cluster.chains());
+    let mut gateways = gateways.map(|((id, client), chain)| ActorConfig {
         chain,
         client: Some(client),
-        deadline,
-        memory,
-    }));
-    // The standby coordinator comes last, because the journals of earlier releases lack its store.
+        ..config(id, Role::Gateway)
+    });
+    configs.extend(gateways.by_ref().take(cluster.first_chains() as usize));
+    // A journal can get further stores only at its end. Those of earlier releases lack the standby
+    // coordinator's, and a chain may be added at any time.
     if node.coordinator.is_none() && cluster.has_coordinators(chain) {
         configs.push(config(node.coordinator_actor(), Role::Coordinator));
     }
-    configs.into_iter().map(|config| (config, P::actor(&config, cluster, node))).collect()
+    configs.extend(gateways);
+    configs.into_iter().map(|config| (config, P::actor(&config, (cluster, zones), node))).collect()
 }
 
 /// Returns a chain's gateways, which its coordinators notify of new views.
 pub(crate) fn followers(cluster: &Cluster, chain: u32) -> Vec<Id> {
     let place = |chain: u32| (chain as usize).checked_sub(1);
-    let gateway = |node: &NodeConfig| node.gateways().nth(place(chain)?);
+    let gateway = |node: &NodeConfig| Some(cluster.gateways_of(node).nth(place(chain)?)?.0);
     cluster.nodes.iter().filter_map(gateway).collect()
 }
 
@@ -85,26 +93,34 @@ impl ActorConfig {
     /// Returns the name of the actor's store directory within the node's directory.
     pub fn directory(&self, cluster: &Cluster) -> String {
         match self.role {
-            Role::Gateway if cluster.chains().count() > 1 => format!("gateway-{}", self.chain),
+            Role::Gateway if (cluster.first_chains(), self.chain) != (1, 1) => {
+                format!("gateway-{}", self.chain)
+            }
             role => role.name().to_string(),
         }
     }
 
     /// Returns the label recorded in the actor's store, so that no other store is mistaken for it.
-    /// The label includes the number of chains and the use of hash tags, which determine where each
-    /// key lives.
-    pub fn kind(&self, cluster: &Cluster, hash_tags: bool) -> String {
-        let tags = if hash_tags { WITH_HASH_TAGS } else { "" };
+    /// The label includes the number of the first chains and their `hashing`, which determine where
+    /// each key lives until it moves.
+    pub fn kind(&self, cluster: &Cluster, hashing: Hashing) -> String {
         let (role, id) = (self.role.name(), usize::from(self.id));
-        match cluster.chains().count() {
-            1 => format!("{role} {id}"),
-            chains => format!("{role} {id} of chain {} of {chains}{tags}", self.chain),
+        match (cluster.first_chains(), self.chain) {
+            (1, 1) => format!("{role} {id}"),
+            (chains, chain) => {
+                format!("{role} {id} of chain {chain} of {chains}{}", suffix(hashing))
+            }
         }
+    }
+
+    /// Returns whether this is the gateway to a chain that was added to the cluster.
+    pub fn is_added_gateway(&self, cluster: &Cluster) -> bool {
+        self.role == Role::Gateway && self.chain > cluster.first_chains()
     }
 }
 
 /// Parses a store's [kind](ActorConfig::kind) into the actor's id and, if there are several chains,
-/// its chain number and the number of chains.
+/// its chain number and the number of chains that the cluster was created with.
 pub(crate) fn read_kind(kind: &str) -> Option<(Id, Option<(u32, u32)>)> {
     let mut numbers = kind.split(' ').filter_map(|word| word.parse::<u32>().ok());
     let id = numbers.next()? as usize;

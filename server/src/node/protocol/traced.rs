@@ -50,7 +50,7 @@ impl<P: Protocol> Traced for Trace<P> {
         let tuning = Tuning::parse(file).map_err(|error| error.to_string())?;
         let deadline = tuning.explicit_deadline().unwrap_or(LEGACY_DEADLINE);
         let memory = tuning.limits.and_then(|it| it.memory).map(Memory);
-        let actors = actors_with::<P>(&cluster, node, deadline, memory).into_iter();
+        let actors = actors_with::<P>(&cluster, &tuning, node, deadline, memory).into_iter();
         Ok(actors.map(|(config, actor)| (config.id, actor, config.client)).collect())
     }
 

@@ -12,7 +12,7 @@ mod status;
 mod unknown_sizes;
 
 use crate::node::observe::ActorStatus;
-use crate::node::operate::{Context, Operate};
+use crate::node::operate::{Context, Harm, Operate};
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
 use crate::resp::{Executor, Lines, MembershipRequest};
@@ -20,6 +20,7 @@ use crate::status::me;
 use chainring_model::coordinator;
 use chainring_model::extension::Packet::Released;
 use chainring_model::ring::msg::Belong;
+use chainring_model::ring::place::is_majority;
 use chainring_model::ring::{Msg, Report, View};
 use stateright::actor::Id;
 use std::collections::BTreeSet;
@@ -27,6 +28,15 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 impl Operate for RingProtocol {
+    const SPREAD_ADVICE: &'static str = "give it nodes in as many zones as a key has replicas, \
+        and restart its coordinators, which read the zones when they start";
+
+    fn harm(_: &Context<Self>, view: &Self::View, lost: &BTreeSet<Id>) -> Option<Harm> {
+        let is_served =
+            |token: &u64| is_majority(&view.old.replicas(*token), |id| !lost.contains(&id));
+        (!view.old.tokens.keys().all(is_served)).then_some(Harm::Loses)
+    }
+
     fn executor(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Executor> {
         Some(backend::start(node, tasks))
     }

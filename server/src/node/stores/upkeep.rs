@@ -1,6 +1,7 @@
 //! Verifies and compacts the stores of a stopped node. The stores record their cluster and actor,
 //! so no cluster file is needed.
 
+use super::added::identity_in;
 use super::{DiskOf, DisksOf, JOURNAL, Rescue, StoresError, options};
 use crate::config;
 use crate::node::chain::ChainProtocol;
@@ -45,7 +46,10 @@ fn verify_others<P: Protocol>(dir: &Path, cluster: u64) -> Result<(), StoresErro
     let unreadable = |source| DiskError::Io { what: "list", path: dir.into(), source };
     for entry in fs::read_dir(dir).map_err(unreadable)? {
         let path = entry.map_err(unreadable)?.path();
-        if path.join(DATA).exists() {
+        if let Some(retired) = identity_in(&path.file_name().unwrap_or_default().to_string_lossy())
+        {
+            missing.retain(|store| *store != retired);
+        } else if path.join(DATA).exists() {
             let is_verified = path.ends_with(Role::Replica.name());
             let check = if is_verified { Check::Identity } else { Check::Rows };
             let options = LmdbOptions { check, ..LmdbOptions::default() };

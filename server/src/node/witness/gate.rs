@@ -3,7 +3,6 @@
 //!
 //! [ignores]: chainring_model::witness::Witness::ignored
 
-use crate::config::NodeConfig;
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -33,11 +32,11 @@ pub(super) struct PeerFilter(BTreeMap<Id, Arc<Peer>>);
 
 impl PeerFilter {
     /// Creates a filter that ignores no node yet: messages wait in the inboxes until the actors
-    /// start.
-    pub fn new<'a>(others: impl Iterator<Item = &'a NodeConfig>) -> Self {
-        let actors = others.flat_map(|node| {
+    /// start. `others` has the actors of each other node.
+    pub fn new(others: impl Iterator<Item = impl Iterator<Item = Id>>) -> Self {
+        let actors = others.flat_map(|actors| {
             let peer = Arc::<Peer>::default();
-            node.actors().map(move |actor| (actor, Arc::clone(&peer)))
+            actors.map(move |actor| (actor, Arc::clone(&peer)))
         });
         PeerFilter(actors.collect())
     }

@@ -1,6 +1,7 @@
 //! `CHAINRING`: a node's status and backups, and operators' requests to change the membership.
 
 use super::backup::BACKUP;
+use super::chains::{ALLCHAINS, CANCELMOVE, CHAINS, CLOSECHAIN, MOVE};
 use crate::resp::MembershipRequest;
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::secrets::Secrets;
@@ -26,6 +27,11 @@ pub(super) const CHAINRING: Command = Command {
         BEGINANEW,
         COORDINATORS,
         RECOVER,
+        CHAINS,
+        MOVE,
+        CANCELMOVE,
+        CLOSECHAIN,
+        ALLCHAINS,
         HELP,
     ],
     ..ROW

@@ -1,32 +1,32 @@
-//! `CLUSTER`: lets client libraries in cluster mode find a live node.
+//! `CLUSTER`: tells client libraries in cluster mode where to send commands.
 //!
-//! A cluster-mode client library asks which node owns each of the 16,384 hash slots, sends each
-//! command to the owner of its key's slot, and asks another node when the owner dies. Here every
-//! node serves every key, so the reply is a single range of all slots, with one node as master and
-//! the others as replicas. Failed nodes are omitted, which moves clients to a live node.
+//! Such a library asks which node owns each of the 16,384 hash slots, sends each command to the
+//! owner of its key's slot, and asks another node when the owner dies. Here every node serves every
+//! key, so no node ever replies `MOVED` or `ASK`, and a client with an old map is only slower.
+//! Failed nodes are omitted, which moves clients to a live node. All members report the same
+//! masters, because libraries that ask several nodes follow the majority. (A non-member also lists
+//! itself. A node that cannot reach a majority lists only the other nodes.)
 //!
-//! - **Only one master is reported**, because libraries combine all masters' replies to `DBSIZE`,
-//!   `KEYS` and `SCAN`, and each node answers these for the whole cluster.
-//! - **All members report the same master**: the live member with the lowest address. Libraries
-//!   that ask several nodes follow the majority. (A non-member also lists itself. A node that
-//!   cannot reach a majority lists only the other nodes.)
-//! - **The other nodes are reported as replicas**, to which a library may send reads. They serve
-//!   reads and writes just like the master: no node ever replies `MOVED` or `ASK`.
+//! **By default there is one shard**, whose master is the live node with the lowest address.
+//! Libraries combine all masters' replies to `DBSIZE`, `KEYS` and `SCAN`, and each node answers
+//! these for the whole cluster. `CLUSTER NODES` is refused and `INFO` says `cluster_enabled:0`,
+//! because some clients would switch to cluster mode by themselves, and then reject commands.
 //!
-//! `CLUSTER NODES` is omitted on purpose: if it succeeds, some clients switch to cluster mode
-//! automatically, and then reject commands that they otherwise accept.
+//! **With `cluster-mode`, each chain is a shard**, whose master is its live node with the lowest
+//! number. Commands without keys then cover one chain: see [`Scope`](crate::resp::scope::Scope).
 //!
-//! The reported addresses are the same as for [`SENTINEL`](super::sentinel). `INFO` still reports
-//! `cluster_enabled:0`, because some programs use that field to decide whether to use hash slots.
+//! The reported addresses are the same as for [`SENTINEL`](super::sentinel).
 
 use super::sentinel::{others, own};
 use crate::address::Address;
-use crate::resp::command::{Action, Call, Command, HELP, LOCAL};
+use crate::resp::command::{Action, Call, Command, HELP, LOCAL, unknown_subcommand};
+use crate::resp::executor::Executor;
 use crate::resp::syntax::{Argument, Kind, map};
 use crate::resp::words::check_length;
 use chainring_commands::Reply;
 use chainring_commands::limits::KEY_BYTES;
-use std::collections::BTreeSet;
+use chainring_commands::shard_map::{SLOTS as SLOT_COUNT, slot};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -35,13 +35,13 @@ const ROW: Command = Command { flags: LOCAL, group: "cluster", since: "3.0.0", .
 pub(super) const CLUSTER: Command = Command {
     name: "CLUSTER",
     arity: -2,
-    summary: "Lets client libraries in cluster mode find a live node.",
+    summary: "Tells client libraries in cluster mode where to send commands.",
     differs: Some((
         "CLUSTER",
-        "one node has all slots, the others are its replicas, and every node serves every key; no \
-         `MOVED` or `ASK`",
+        "one node has all slots, unless `cluster-mode` makes each chain a shard; every node serves \
+         every key; no `MOVED` or `ASK`",
     )),
-    subcommands: &[INFO, KEYSLOT, MYID, SHARDS, SLOTS, HELP],
+    subcommands: &[INFO, KEYSLOT, MYID, NODES, SHARDS, SLOTS, HELP],
     ..ROW
 };
 
@@ -57,7 +57,7 @@ const INFO: Command = Command {
 const KEYSLOT: Command = Command {
     name: "KEYSLOT",
     arity: 3,
-    summary: "Returns the hash slot that Redis would use for a key. Chainring does not use slots.",
+    summary: "Returns a key's hash slot, which is the same as in Redis.",
     arguments: &[Argument::new("key", Kind::Text)],
     run: |call| {
         check_length("key", call.words[2], KEY_BYTES)?;
@@ -74,11 +74,22 @@ const MYID: Command = Command {
     ..ROW
 };
 
+const NODES: Command = Command {
+    name: "NODES",
+    arity: 2,
+    summary: "With `cluster-mode`, returns a line for each live node. Otherwise it is unknown.",
+    run: |call| match call.shared.mode.chains().and_then(Executor::slot_ranges) {
+        Some(_) => Ok(Action::Reply(Reply::verbatim(Nodes::of(call).lines()))),
+        None => Err(unknown_subcommand(call.command, call.words[1])),
+    },
+    ..ROW
+};
+
 const SHARDS: Command = Command {
     name: "SHARDS",
     arity: 2,
     since: "7.0.0",
-    summary: "Returns the live nodes as one shard: a master with all slots, and its replicas.",
+    summary: "Returns the shards, each with its slots, its master and its other live nodes.",
     run: |call| Ok(Action::Reply(Nodes::of(call).shards())),
     ..ROW
 };
@@ -86,7 +97,7 @@ const SHARDS: Command = Command {
 const SLOTS: Command = Command {
     name: "SLOTS",
     arity: 2,
-    summary: "Returns the live nodes as the owners of slots 0 to 16383, the master first.",
+    summary: "Returns the ranges of slots, each with its live nodes, the master first.",
     run: |call| Ok(Action::Reply(Nodes::of(call).slots())),
     ..ROW
 };
@@ -105,50 +116,61 @@ pub(super) const READWRITE: Command = Command {
     ..ROW
 };
 
-/// The number of hash slots in Redis Cluster.
-const SLOT_COUNT: u16 = 16_384;
-
 /// The cluster's topology as this node reports it.
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct Nodes {
     /// This node's address.
     own: Address,
-    /// The nodes believed to be alive. The first is reported as the master.
-    all: Vec<Address>,
+    shards: Vec<Shard>,
+    /// The number of the map of the keys.
+    epoch: u32,
     is_cut_off: bool,
+}
+
+#[derive(Clone, Debug, Eq, PartialEq)]
+struct Shard {
+    /// The first and the last slot of each range.
+    slots: Vec<(u16, u16)>,
+    /// The nodes believed to be alive. The first is reported as the master.
+    nodes: Vec<Address>,
 }
 
 impl Nodes {
     fn of(call: &Call<'_>) -> Self {
-        let mut gone = call.service.gone();
-        gone.extend(call.shared.mode.chains().iter().flat_map(|it| it.node().out_of_contact()));
-        let mut nodes = Nodes::live(own(call), others(call), &gone);
-        if call.service.is_cut_off() {
-            nodes.is_cut_off = true;
-            nodes.all.retain(|node| *node != nodes.own);
-        }
-        nodes
-    }
-
-    /// Lists this node and the others that are not in `gone`, sorted by address.
-    fn live(own: Address, others: Vec<(u32, Address)>, gone: &BTreeSet<u32>) -> Self {
-        let others = others.into_iter().filter(|(node, _)| !gone.contains(node));
-        let mut all: Vec<_> = others.map(|(_, address)| address).chain([own.clone()]).collect();
-        all.sort_unstable();
-        Nodes { own, all, is_cut_off: false }
+        let (executor, mut gone) = (call.shared.mode.chains(), call.service.gone());
+        gone.extend(executor.iter().flat_map(|it| it.node().out_of_contact()));
+        let (own, is_cut_off, mut live) = (own(call), call.service.is_cut_off(), others(call));
+        // The others do not list this node.
+        let mut chains = executor.map(|it| it.node().nodes()).unwrap_or_default();
+        let listed = call.service.doors().others;
+        let own_id = chains.keys().copied().find(|id| listed.iter().all(|it| it.0 != *id));
+        live.retain(|(node, _)| !gone.contains(node));
+        live.extend((!is_cut_off).then(|| (own_id.unwrap_or(0), own.clone())));
+        let shards = match executor.and_then(Executor::slot_ranges) {
+            Some(ranges) => {
+                chains.retain(|node, _| live.iter().any(|it| it.0 == *node));
+                by_chain(&ranges, &chains, &live.into_iter().collect())
+            }
+            None => vec![single(live)],
+        };
+        let epoch = executor.map_or(0, |it| it.events().maps.number());
+        Nodes { own, shards, epoch, is_cut_off }
     }
 
     /// Builds the reply to `CLUSTER SLOTS`.
     fn slots(&self) -> Reply {
-        if self.all.is_empty() {
-            return Reply::Array(Vec::new());
-        }
         let node = |node: &Address| {
             let nothing_more = Reply::Map(Vec::new());
             Reply::Array(vec![ip(node), port(node), Reply::text(id(node)), nothing_more])
         };
-        let range = range().into_iter().chain(self.all.iter().map(node));
-        Reply::Array(vec![Reply::Array(range.collect())])
+        let served = self.shards.iter().filter(|shard| !shard.nodes.is_empty());
+        let mut ranges =
+            Vec::from_iter(served.flat_map(|it| it.slots.iter().map(move |range| (range, it))));
+        ranges.sort_by_key(|(range, _)| **range);
+        let entry = |(range, shard): (_, &Shard)| {
+            Reply::Array(ends(range).into_iter().chain(shard.nodes.iter().map(node)).collect())
+        };
+        Reply::Array(ranges.into_iter().map(entry).collect())
     }
 
     /// Builds the reply to `CLUSTER SHARDS`.
@@ -164,30 +186,85 @@ impl Nodes {
                 ("health", Reply::text("online")),
             ])
         };
-        let nodes = self.all.iter().enumerate().map(node).collect();
-        let slots = Reply::Array(range().into());
-        Reply::Array(vec![map(vec![("slots", slots), ("nodes", Reply::Array(nodes))])])
+        let shard = |shard: &Shard| {
+            let nodes = shard.nodes.iter().enumerate().map(node).collect();
+            let slots = shard.slots.iter().flat_map(ends).collect();
+            map(vec![("slots", Reply::Array(slots)), ("nodes", Reply::Array(nodes))])
+        };
+        Reply::Array(self.shards.iter().map(shard).collect())
+    }
+
+    /// Builds the reply to `CLUSTER NODES`. There is no cluster bus, so its port is 0.
+    fn lines(&self) -> String {
+        let mut text = String::new();
+        for (shard, node) in
+            self.shards.iter().flat_map(|it| it.nodes.iter().map(move |node| (it, node)))
+        {
+            let (master, myself) =
+                (&shard.nodes[0], if *node == self.own { "myself," } else { "" });
+            let role =
+                if node == master { "master -".into() } else { format!("slave {}", id(master)) };
+            let (host, port, epoch) = (node.host(), node.port(), self.epoch);
+            text += &format!("{} {host}:{port}@0 {myself}{role} 0 0 {epoch} connected", id(node));
+            for (first, last) in shard.slots.iter().filter(|_| node == master) {
+                text +=
+                    &if first == last { format!(" {first}") } else { format!(" {first}-{last}") };
+            }
+            text.push('\n');
+        }
+        text
     }
 
     /// Builds the reply to `CLUSTER INFO`.
     fn info(&self) -> String {
         let (state, failed) = if self.is_cut_off { ("fail", SLOT_COUNT) } else { ("ok", 0) };
+        let nodes: usize = self.shards.iter().map(|shard| shard.nodes.len()).sum();
+        let size = self.shards.iter().filter(|shard| !shard.slots.is_empty()).count();
         let lines = [
             ("cluster_state", state.to_string()),
             ("cluster_slots_assigned", SLOT_COUNT.to_string()),
             ("cluster_slots_ok", (SLOT_COUNT - failed).to_string()),
             ("cluster_slots_pfail", "0".to_string()),
             ("cluster_slots_fail", failed.to_string()),
-            ("cluster_known_nodes", self.all.len().to_string()),
-            ("cluster_size", "1".to_string()),
+            ("cluster_known_nodes", nodes.to_string()),
+            ("cluster_size", size.to_string()),
         ];
         lines.map(|(name, value)| format!("{name}:{value}\r\n")).concat()
     }
 }
 
-/// Returns the first and the last slot.
-fn range() -> [Reply; 2] {
-    [Reply::Integer(0), Reply::Integer((SLOT_COUNT - 1).into())]
+/// Makes one shard of all live nodes.
+fn single(live: Vec<(u32, Address)>) -> Shard {
+    let mut nodes = Vec::from_iter(live.into_iter().map(|(_, address)| address));
+    nodes.sort_unstable();
+    Shard { slots: vec![(0, SLOT_COUNT - 1)], nodes }
+}
+
+/// Makes a shard of each chain with live nodes. Libraries refuse a cluster with unserved slots, so
+/// those of another chain go to the first shard, whose nodes answer with errors for them.
+fn by_chain(
+    ranges: &[(u16, u16, u32)],
+    chains: &BTreeMap<u32, usize>,
+    addresses: &BTreeMap<u32, Address>,
+) -> Vec<Shard> {
+    let mut shards = BTreeMap::new();
+    for (node, chain) in chains {
+        let shard = shards.entry(*chain).or_insert(Shard { slots: Vec::new(), nodes: Vec::new() });
+        shard.nodes.extend(addresses.get(node).cloned());
+    }
+    for &(first, last, chain) in ranges {
+        let chain = Some(chain as usize).filter(|chain| shards.contains_key(chain));
+        let chain = chain.or(shards.keys().next().copied());
+        chain
+            .and_then(|it| shards.get_mut(&it))
+            .into_iter()
+            .for_each(|it| it.slots.push((first, last)));
+    }
+    shards.into_values().collect()
+}
+
+fn ends((first, last): &(u16, u16)) -> [Reply; 2] {
+    [first, last].map(|slot| Reply::Integer((*slot).into()))
 }
 
 fn ip(node: &Address) -> Reply {
@@ -208,20 +285,6 @@ fn id(node: &Address) -> String {
     format!("{host:032x}{:08x}", node.port())
 }
 
-/// Computes Redis's slot of a key: the CRC-16/XMODEM of its hash tag, or of the whole key if it has
-/// none.
-fn slot(key: &[u8]) -> u16 {
-    let of_braces = || {
-        let begin = key.iter().position(|byte| *byte == b'{')? + 1;
-        let length = key[begin..].iter().position(|byte| *byte == b'}')?;
-        (length > 0).then(|| &key[begin..begin + length])
-    };
-    let add_bit = |sum: u16| if sum & 0x8000 == 0 { sum << 1 } else { (sum << 1) ^ 0x1021 };
-    let add =
-        |sum: u16, byte: &u8| (0..8).fold(sum ^ (u16::from(*byte) << 8), |sum, _| add_bit(sum));
-    of_braces().unwrap_or(key).iter().fold(0, add) % SLOT_COUNT
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -231,22 +294,30 @@ mod tests {
         text.parse().expect("an address")
     }
 
-    /// Returns the topology that node 2 of a three-node cluster reports when the nodes in `gone`
-    /// have failed.
-    fn reported(gone: &[u32]) -> Nodes {
-        let others = [(1, "10.0.0.1:6379"), (3, "10.0.0.3:6379")];
-        let others = others.map(|(node, at)| (node, address(at))).to_vec();
-        Nodes::live(address("10.0.0.2:6379"), others, &gone.iter().copied().collect())
+    fn live(nodes: &[u32]) -> Vec<(u32, Address)> {
+        nodes.iter().map(|node| (*node, address(&format!("10.0.0.{node}:6379")))).collect()
     }
 
     #[test]
-    fn the_lowest_address_is_the_master_until_it_is_gone() {
-        let all = |gone: &[u32]| -> Vec<String> {
-            reported(gone).all.iter().map(|at| at.host()).collect()
-        };
-        assert_eq!(all(&[]), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
-        assert_eq!(all(&[1]), ["10.0.0.2", "10.0.0.3"]);
-        assert_eq!(all(&[1, 3]), ["10.0.0.2"]);
+    fn the_lowest_address_is_the_master_of_a_single_shard() {
+        let hosts = single(live(&[3, 1, 2])).nodes.into_iter().map(|at| at.host());
+        assert_eq!(Vec::from_iter(hosts), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
+    }
+
+    #[test]
+    fn each_slot_has_a_live_master_even_if_its_chain_has_none() {
+        let chains = BTreeMap::from([(2, 0), (3, 0), (4, 1)]);
+        let ranges = [(0, 9, 1), (10, 10, 2), (11, 16383, 0)];
+        let shards = by_chain(&ranges, &chains, &live(&[2, 3, 4]).into_iter().collect());
+        let nodes = Nodes { own: address("10.0.0.3:6379"), shards, epoch: 7, is_cut_off: false };
+        let lines = nodes.lines().replace(&id(&address("10.0.0.2:6379")), "TWO");
+        let lines = Vec::from_iter(lines.lines().map(|line| line.split_once(' ').unwrap().1));
+        let expected = [
+            "10.0.0.2:6379@0 master - 0 0 7 connected 10 11-16383",
+            "10.0.0.3:6379@0 myself,slave TWO 0 0 7 connected",
+            "10.0.0.4:6379@0 master - 0 0 7 connected 0-9",
+        ];
+        assert_eq!(lines, expected);
     }
 
     /// The expected hash slots are Redis's replies for the same keys.

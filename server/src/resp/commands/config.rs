@@ -2,8 +2,9 @@
 
 use crate::resp::backend::encoded;
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
-use crate::resp::executor::{Executor, MemoryLimit};
+use crate::resp::executor::{Executor, MemoryLimit, RunOptions};
 use crate::resp::item::{Item, content};
+use crate::resp::scope::Scope;
 use crate::resp::secrets::Secrets;
 use crate::resp::shared::Shared;
 use crate::resp::stats::SlowLog;
@@ -11,8 +12,10 @@ use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
 use crate::resp::words::{SYNTAX, few, number, pattern, printable};
 use chainring_commands::glob::Pattern;
+use chainring_commands::shard_map::ShardMap;
 use chainring_commands::{Answer, Answers, Reply};
 use chainring_model::chain::Reads;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -199,7 +202,11 @@ const NOTIFY_TIME: Duration = Duration::from_secs(1);
 
 async fn notifications(executor: &Executor) -> Option<Reply> {
     let item = encoded(|run| run.notifications(None));
-    let answers = executor.ask(0, Some(Reads::Any), &item).await.ok()?;
+    let (item, options) = (&item, RunOptions { reads: Some(Reads::Any), ..RunOptions::default() });
+    let attempt = |map: Arc<ShardMap>| async move {
+        executor.ask_by(&map, executor.any_chain(&map), options, item).await
+    };
+    let answers = executor.by_one_map(attempt).await.ok()?;
     let Answer::Reply(reply) = Answers::new(&answers).next()? else { return None };
     Some(Reply::bulk(content(reply)?))
 }
@@ -219,7 +226,7 @@ fn set(call: &mut Call<'_>) -> CommandResult {
         let item = Item::new(0, None, |run| run.notifications(Some(flags)));
         return match executor.node().count() {
             1 => Ok(Action::Run(item.into())),
-            _ => super::function::change_everywhere(call, item.bytes.to_vec()),
+            _ => super::function::change_everywhere(call, Scope::Cluster, item.bytes.to_vec()),
         };
     }
     let (mut reads, mut is_set) = (call.settings.reads, false);

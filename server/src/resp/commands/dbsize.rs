@@ -13,7 +13,7 @@ pub(super) const DBSIZE: Command = Command {
     summary: "Returns the number of keys. With one chain the count is linearizable; with several \
         it is the sum of their counts; on a ring it takes a walk through all keys.",
     run: |call| {
-        let db = call.settings.db;
+        let (db, scope) = (call.settings.db, call.scope());
         if call.shared.mode.chains().is_some_and(|executor| executor.node().count() == 1) {
             let reads = Some(call.settings.reads);
             return Ok(Action::Run(
@@ -21,7 +21,7 @@ pub(super) const DBSIZE: Command = Command {
             ));
         }
         Action::exclusive(move |service, shared| async move {
-            let size = keyspace::size(&*service, &shared.mode, db).await;
+            let size = keyspace::size(&*service, &shared.mode, scope, db).await;
             match size {
                 Some(keys) => Reply::Integer(i64::try_from(keys).unwrap_or(i64::MAX)),
                 None => UNAVAILABLE,

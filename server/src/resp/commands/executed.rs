@@ -7,26 +7,18 @@ use super::{function, randomkey, script};
 use crate::resp::backend::encoded;
 use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags};
 use crate::resp::executor::{Executor, OVER_MEMORY};
-use crate::resp::item::{Item, Then, check_size};
+use crate::resp::item::{CROSS_SLOT, Item, Then, chain_of, check_size};
 use crate::resp::ring;
 use crate::resp::split::{self, Kind, Split};
 use crate::resp::users::Rights;
 use crate::resp::words::{NO_NODE, check_length};
+use chainring_commands::destination::Destination;
 use chainring_commands::limits::{KEY_BYTES, VALUE_BYTES};
 use chainring_commands::{Fact, MessageKind, Reply, Spec, main_row, register};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::iter::once;
-
-/// The error for a command whose keys must be in one chain but span several.
-pub(super) const CROSS_SLOT: Reply = Reply::error(
-    "CROSSSLOT Keys in request don't hash to the same slot: they are in different chains",
-);
-
-/// The error for a command that needs all keys in one chain, in a cluster with several chains.
-pub(super) const SEVERAL_CHAINS: Reply =
-    Reply::error("ERR this command needs a cluster of one chain, and this one has several");
 
 /// Builds a command's table entry, without its subcommands.
 pub(super) fn row(spec: &'static Spec) -> Command {
@@ -35,7 +27,7 @@ pub(super) fn row(spec: &'static Spec) -> Command {
     let needs = right(spec.needs_read(&fewest), Rights::READ)
         .and(right(spec.needs_write(), Rights::WRITE))
         .and(right(spec.is_eval() || spec.has(Fact::CallsFunction), Rights::SCRIPTS))
-        .and(right(function::is_change(spec), Rights::EVERY_KEY))
+        .and(right(spec.changes_functions(), Rights::EVERY_KEY))
         .and(right(spec.needs_admin(), Rights::ADMIN.and(Rights::EVERY_KEY)));
     let (first, last, step) =
         if spec.has(Fact::PublishesToShard) { (1, 1, 1) } else { spec.key_range() };
@@ -58,7 +50,7 @@ pub(super) fn row(spec: &'static Spec) -> Command {
 fn handler(spec: &Spec) -> fn(&mut Call<'_>) -> CommandResult {
     if spec.has(Fact::KillsScripts) {
         script::kill
-    } else if function::is_change(spec) {
+    } else if spec.changes_functions() {
         change_functions
     } else if spec.has(Fact::PicksKey) {
         pick_key
@@ -70,11 +62,14 @@ fn handler(spec: &Spec) -> fn(&mut Call<'_>) -> CommandResult {
 }
 
 fn change_functions(call: &mut Call<'_>) -> CommandResult {
-    let routed = route(call)?;
-    if call.executor()?.node().count() == 1 {
-        return Ok(routed);
+    let (executor, spec) = (call.executor()?, call.row.spec.ok_or(NO_NODE)?);
+    if executor.node().count() == 1 {
+        return route(call);
     }
-    function::change_everywhere(call, encoded(|run| run.command(0, call.words, false, 0)))
+    check_limits(call, executor, spec)?;
+    check_size(executor, call.words.iter().map(|word| word.len()).sum())?;
+    let item = encoded(|run| run.command(0, call.words, false, 0));
+    function::change_everywhere(call, call.scope(), item)
 }
 
 fn pick_key(call: &mut Call<'_>) -> CommandResult {
@@ -95,7 +90,7 @@ fn route_one_key(call: &mut Call<'_>) -> CommandResult {
     check_limits(call, executor, spec)?;
     let bytes = words.iter().map(|word| word.len()).sum();
     check_size(executor, bytes)?;
-    let chain = place(executor, once(words[1]))?.unwrap_or(0);
+    let chain = chain_of(executor, call.map, Destination::Chain(call.map.place(db, words[1])))?;
     let reads = spec.is_read_only().then_some(call.settings.reads);
     let mut item = Box::new(Item::new(chain, reads, |run| {
         run.reserve(words.len(), bytes);
@@ -116,23 +111,26 @@ fn route(call: &mut Call<'_>) -> CommandResult {
     check_limits(call, executor, spec)?;
     let keys = || spec.keys(words).map(|at| words[at]);
     let register = ring::register(&call.shared.mode, keys().map(|key| (call.settings.db, key)));
-    let chain = register.and_then(|key| Ok((place(executor, keys())?, key)));
+    let chain = register.and_then(|key| Ok((place(call, executor, spec)?, key)));
     let bytes: usize = words.iter().map(|word| word.len()).sum();
     let fetches = spec.has(Fact::ReturnsStrings);
     let stored = if fetches { keys().map(|key| executor.node().size_hint(key)).sum() } else { 0 };
     let (db, kind) = (call.settings.db, Kind::of(spec).filter(|_| words.len() > 2));
     let splits_large = !executor.level().carries_limits();
+    let is_apart =
+        chain.as_ref().is_err_and(|why| call.shared.mode.is_ring() || *why == CROSS_SLOT);
     if let Some(kind) = kind
-        && (chain.is_err() || splits_large && split::compat::is_too_large(bytes + stored, keys()))
+        && (is_apart || splits_large && split::compat::is_too_large(bytes + stored, keys()))
     {
         call.check_own_bounds()?;
-        let parts = split::parts(kind, words, &**call.service, (KEY_BYTES, usize::MAX))?;
+        let full = |key: &Key| executor.node().full(call.map.place(db, key) as usize);
+        let parts = split::parts(kind, words, &full, (KEY_BYTES, usize::MAX))?;
         let split = Split::new(&call.shared.mode, kind, db, call.settings.reads, parts);
         return split.map(Action::Split).ok_or(NO_NODE);
     }
     let (chain, key) = chain?;
     check_size(executor, bytes)?;
-    let mut item = item(call, executor, (spec, chain.unwrap_or(0)), words)?;
+    let mut item = item(call, executor, (spec, chain), words)?;
     let keys = || keys().map(Key::from).collect();
     if spec.may_block() {
         item.then = Then::Block(spec, db, keys());
@@ -208,8 +206,7 @@ fn item(
     Ok(Item { writes, inner, calls_function, name_hash, ..item })
 }
 
-/// Refuses a command that is too large, needs a single chain in a cluster with several, or would
-/// add data while `maxmemory` is exceeded.
+/// Refuses a command that is too large, or would add data while `maxmemory` is exceeded.
 pub(super) fn check_limits(call: &Call<'_>, executor: &Executor, spec: &Spec) -> Result<(), Reply> {
     let (level, limits) = (executor.level(), executor.limits());
     if !level.carries_limits() {
@@ -219,10 +216,6 @@ pub(super) fn check_limits(call: &Call<'_>, executor: &Executor, spec: &Spec) ->
     {
         return Err(Reply::Error(limits.value_error(word.len()).into()));
     }
-    let has_all_keys = spec.needs_admin() && spec.key_range().0 == 0;
-    if has_all_keys && executor.node().count() > 1 {
-        return Err(SEVERAL_CHAINS);
-    }
     // Skip this check during `EXEC`, where `maxmemory` applies to the transaction as a whole.
     if spec.denies_oom() && !call.settings.transaction.is_running && executor.memory().is_exceeded()
     {
@@ -231,17 +224,16 @@ pub(super) fn check_limits(call: &Call<'_>, executor: &Executor, spec: &Spec) ->
     Ok(())
 }
 
-/// Returns the chain that has all of these keys, or `None` if there are no keys.
-pub(super) fn place<'a>(
-    executor: &Executor,
-    keys: impl Iterator<Item = &'a [u8]>,
-) -> Result<Option<usize>, Reply> {
-    if executor.node().count() == 1 {
-        return Ok(Some(0));
+/// Returns the chain of the call's command.
+fn place(call: &Call<'_>, executor: &Executor, spec: &Spec) -> Result<usize, Reply> {
+    if call.map.active().len() == 1 {
+        return Ok(0);
     }
-    let mut places = keys.map(|key| executor.node().place(key));
-    let first = places.next();
-    if places.all(|place| Some(place) == first) { Ok(first) } else { Err(CROSS_SLOT) }
+    chain_of(
+        executor,
+        call.map,
+        Destination::of_command(call.map, call.settings.db, spec, call.words),
+    )
 }
 
 /// Returns the least reply to `PUBLISH`: the number of this node's subscriptions that it reaches.

@@ -12,6 +12,7 @@ use crate::resp::command::{Action, Call, Command, CommandResult, Flags};
 use crate::resp::executor::Executor;
 use crate::resp::item::UNAVAILABLE;
 use crate::resp::mode::Mode;
+use crate::resp::scope::Scope;
 use crate::resp::service::DynService;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
@@ -84,9 +85,10 @@ fn start(call: &Call<'_>, db: Option<u8>) -> CommandResult {
     if !is_flush_mode(&call.words[1..]) {
         return Err(SYNTAX);
     }
+    let scope = call.scope();
     Action::exclusive(move |service, shared| async move {
         match &shared.mode {
-            Mode::Chains(executor) => flush_chains(executor, db).await,
+            Mode::Chains(executor) => flush_chains(executor, scope, db).await,
             Mode::Ring(_) => flush(&*service, db, shared.limits.scan_page).await,
             Mode::Service => flush(&*service, None, shared.limits.scan_page).await,
         }
@@ -94,11 +96,11 @@ fn start(call: &Call<'_>, db: Option<u8>) -> CommandResult {
 }
 
 /// Deletes the keys of database `db`, or of all databases if `None`, one batch at a time.
-async fn flush_chains(executor: &Executor, db: Option<u8>) -> Reply {
+async fn flush_chains(executor: &Executor, scope: Scope, db: Option<u8>) -> Reply {
     let mut from = Position::default();
     loop {
         let is_first = from == Position::default();
-        match keyspace::flush(executor, db, from).await {
+        match keyspace::flush(executor, (scope, db), from).await {
             Ok(Some(next)) => from = next,
             Ok(None) => return Reply::OK,
             Err(Failure::Unavailable) if is_first => return UNAVAILABLE,

@@ -57,7 +57,7 @@ const NO_AUTH: Reply = Reply::error(
 fn hello(call: &mut Call<'_>) -> CommandResult {
     // Parse all options first, so that none is applied if one is invalid.
     let HelloOptions { protocol, login, name } = HelloOptions::of(&call.words[1..])?;
-    let claimed = call.shared.claimed_version();
+    let (claimed, mode) = (call.shared.claimed_version(), call.shared.mode.name());
     let apply = move |client: &Client| {
         if let Some(name) = name {
             client.rename(name);
@@ -65,7 +65,7 @@ fn hello(call: &mut Call<'_>) -> CommandResult {
         if let Some(protocol) = protocol {
             client.set_protocol(protocol);
         }
-        about(client, claimed)
+        about(client, claimed, mode)
     };
     match login {
         Some(login) => login.then(call, apply),
@@ -75,14 +75,14 @@ fn hello(call: &mut Call<'_>) -> CommandResult {
 }
 
 /// Builds the reply to `HELLO`.
-fn about(client: &Client, redis_version: Option<&str>) -> Reply {
+fn about(client: &Client, redis_version: Option<&str>, mode: &str) -> Reply {
     let pair = |name: &str, reply| (Reply::text(name), reply);
     Reply::Map(vec![
         pair("server", Reply::text(redis_version.map_or("chainring", |_| "redis"))),
         pair("version", Reply::text(redis_version.unwrap_or(env!("CARGO_PKG_VERSION")))),
         pair("proto", Reply::Integer(client.protocol().number())),
         pair("id", Reply::Integer(i64::try_from(client.number).unwrap_or(i64::MAX))),
-        pair("mode", Reply::text("standalone")),
+        pair("mode", Reply::text(mode)),
         pair("role", Reply::text("master")),
         pair("modules", Reply::Array(Vec::new())),
     ])

@@ -209,7 +209,7 @@ fn reply(
         ("Commandstats", &|| counters::commands(shared)),
         ("Errorstats", &|| counters::errors(shared)),
         ("Latencystats", &|| counters::latencies(shared)),
-        ("Cluster", &|| lines(&[("cluster_enabled", "0")])),
+        ("Cluster", &|| vec![line("cluster_enabled", u8::from(shared.mode.name() == "cluster"))]),
         ("Keyspace", &|| keys.clone()),
     ];
     let wanted_of_redis = sections.iter().filter(|(section, _)| wanted.has(section));
@@ -256,7 +256,7 @@ fn server(shared: &Shared, local: SocketAddr) -> Lines {
     let executable = std::env::current_exe().unwrap_or_default();
     vec![
         line("redis_version", shared.claimed_version().unwrap_or(REDIS_VERSION)),
-        line("redis_mode", "standalone"),
+        line("redis_mode", shared.mode.name()),
         line("chainring_version", env!("CARGO_PKG_VERSION")),
         line("os", os),
         line("arch_bits", usize::BITS),

@@ -39,12 +39,19 @@ async fn list(service: &dyn DynService, shared: &Shared, wanted: &KeyFilter) -> 
     let most = if shared.takes_large_commands() { NODE_KEYS } else { limits.keys };
     let (mut keys, mut bytes) = (Vec::new(), 0);
     let mut from = Position::default();
-    let listing =
-        Listing { service, mode: &shared.mode, db: wanted.db, kind: None, pattern: &wanted.text };
+    let (mode, KeyFilter { db, scope, text: pattern, .. }) = (&shared.mode, wanted);
+    let listing = Listing { service, mode, scope: *scope, db: *db, kind: None, pattern };
+    let map_number = || mode.chains().map(|executor| executor.events().maps.number());
+    let mut listed_by = map_number();
     loop {
         let Some(page) = listing.page(from, limits.scan_page).await else {
             return UNAVAILABLE;
         };
+        // A listing starts again when keys have moved, and must not name a key twice.
+        if std::mem::replace(&mut listed_by, map_number()) != listed_by {
+            (keys, bytes, from) = (Vec::new(), 0, Position::default());
+            continue;
+        }
         let before = keys.len();
         matching(&page, wanted, &mut keys).await;
         bytes += keys[before..].iter().map(Reply::heap_bytes).sum::<usize>();

@@ -1,14 +1,17 @@
 //! `RANDOMKEY` with several chains, which are asked in a random order until one has a key.
 
-use crate::resp::backend::{RunResult, encoded};
+use crate::resp::backend::encoded;
 use crate::resp::command::{Action, Call, CommandResult};
-use crate::resp::executor::{Executor, RunOptions, Stamps};
+use crate::resp::executor::{Executor, Miss, RunOptions, Stamps};
 use crate::resp::item::{UNAVAILABLE, reply};
 use crate::resp::large::Patience;
 use crate::resp::shared::Shared;
+use chainring_commands::shard_map::ShardMap;
 use chainring_commands::{Answer, Answers, Reply};
+use chainring_model::kv::Value;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::iter::once;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
@@ -19,22 +22,30 @@ const HEAD_START: Duration = Duration::from_millis(100);
 pub(super) fn of_any_chain(call: &mut Call<'_>) -> CommandResult {
     let (executor, user) = (call.executor()?.clone(), call.client.user());
     let reads = Some(call.settings.reads);
-    let item = encoded(|run| run.command(call.settings.db, call.words, false, 0));
+    let (db, scope) = (call.settings.db, call.scope());
+    let item = encoded(|run| run.command(db, call.words, false, 0));
     Action::exclusive(move |_, shared| async move {
-        let mut chains = Vec::from_iter(0..executor.node().count());
-        fastrand::shuffle(&mut chains);
         let options = RunOptions { reads, user: user.as_deref(), ..RunOptions::default() };
-        let (mut asked, mut without_key) = (FuturesUnordered::new(), Reply::Nil);
-        loop {
-            asked.extend(chains.pop().map(|chain| ask(&shared, &executor, chain, options, &item)));
-            let Ok(answers) = timeout(HEAD_START, asked.next()).await else { continue };
-            let Some(answers) = answers else { return without_key };
-            match answers.as_ref().ok().and_then(|all| Some((all, Answers::new(all).next()?))) {
-                Some((_, Answer::Reply(b"$-1\r\n"))) => {}
-                Some((all, Answer::Reply(found))) => return reply(all, found),
-                _ => without_key = UNAVAILABLE,
+        let (shared, executor, item) = (&shared, &executor, &item);
+        let attempt = |map: Arc<ShardMap>| async move {
+            let mut chains = scope.chains(&map, Some(db));
+            fastrand::shuffle(&mut chains);
+            let (mut asked, mut without_key) = (FuturesUnordered::new(), Reply::Nil);
+            loop {
+                asked.extend(
+                    chains.pop().map(|it| ask(shared, executor, (&map, it), options, item)),
+                );
+                let Ok(answers) = timeout(HEAD_START, asked.next()).await else { continue };
+                let Some(answers) = answers else { return Ok(without_key) };
+                match answers.as_ref().map(|all| (all, Answers::new(all).next())) {
+                    Ok((_, Some(Answer::Reply(b"$-1\r\n")))) => {}
+                    Ok((all, Some(Answer::Reply(found)))) => return Ok(reply(all, found)),
+                    Err(Miss::Moved) => return Err(Miss::Moved),
+                    _ => without_key = UNAVAILABLE,
+                }
             }
-        }
+        };
+        executor.by_one_map(attempt).await.unwrap_or(UNAVAILABLE)
     })
 }
 
@@ -42,15 +53,21 @@ pub(super) fn of_any_chain(call: &mut Call<'_>) -> CommandResult {
 async fn ask(
     shared: &Shared,
     executor: &Executor,
-    chain: usize,
+    (map, chain): (&ShardMap, u32),
     options: RunOptions<'_>,
     item: &[u8],
-) -> RunResult {
-    let answers = executor.ask_as(chain, RunOptions { is_brief: true, ..options }, item).await?;
+) -> Result<Value, Miss> {
+    let answers =
+        executor.ask_by(map, chain, RunOptions { is_brief: true, ..options }, item).await?;
     if Answers::new(&answers).next() != Some(Answer::TooLarge) {
         return Ok(answers);
     }
-    let stamps = &mut Stamps::default();
-    let request = executor.request(chain, options, &mut once(item), Vec::new(), stamps);
-    shared.large.run(&shared.budget, executor, request, 0, Instant::now(), Patience::Read).await
+    let (options, stamps) = (RunOptions { map: map.number, ..options }, &mut Stamps::default());
+    let request = executor.request(chain as usize, options, &mut once(item), Vec::new(), stamps);
+    let began = Instant::now();
+    shared
+        .large
+        .run(&shared.budget, executor, request, 0, began, Patience::Read)
+        .await
+        .map_err(Miss::Failed)
 }

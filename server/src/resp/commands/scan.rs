@@ -3,6 +3,7 @@
 use crate::resp::command::{Action, Call, Command, READ_SLOW};
 use crate::resp::item::UNAVAILABLE;
 use crate::resp::keyspace::Listing;
+use crate::resp::scope::Scope;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::{Argument, Kind};
@@ -59,6 +60,7 @@ struct Page {
 pub(super) struct KeyFilter {
     /// The database to list.
     pub(super) db: u8,
+    pub(super) scope: Scope,
     /// The pattern that keys must match.
     pattern: Option<Pattern>,
     /// The same as text. It is empty if there is none.
@@ -71,7 +73,8 @@ impl KeyFilter {
     pub(super) fn of(call: &Call<'_>, text: Option<&[u8]>) -> Result<Self, Reply> {
         let pattern = text.map(words::pattern).transpose()?;
         let text = text.unwrap_or_default().to_vec();
-        Ok(KeyFilter { db: call.settings.db, pattern, text, user: call.client.user() })
+        let (db, scope, user) = (call.settings.db, call.scope(), call.client.user());
+        Ok(KeyFilter { db, scope, pattern, text, user })
     }
 
     fn has(&self, key: &[u8]) -> bool {
@@ -134,7 +137,8 @@ impl Page {
             },
         };
         let (mode, db, kind) = (&shared.mode, self.wanted.db, self.kind.as_deref());
-        let listing = Listing { service, mode, db, kind, pattern: &self.wanted.text };
+        let (scope, pattern) = (self.wanted.scope, &self.wanted.text);
+        let listing = Listing { service, mode, scope, db, kind, pattern };
         let Some(page) = listing.page(from, self.count).await else {
             return UNAVAILABLE;
         };

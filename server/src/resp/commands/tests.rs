@@ -7,6 +7,7 @@ use crate::resp::settings::Settings;
 use crate::resp::shared::{Limits, Shared};
 use crate::resp::users::Rights;
 use crate::resp::{Executor, Lines, Position, ScanPage, Service, compat};
+use chainring_commands::shard_map::{Base, ShardMap};
 use chainring_commands::{Level, Reply};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
@@ -61,6 +62,7 @@ fn done(line: &str, has_chains: bool) -> CommandResult {
         command: &Command::NEW,
         row: &Command::NEW,
         words: &words,
+        map: &ShardMap::new(Base::ONE),
         client: &client,
         settings: &mut Settings::default(),
         service: &service,

@@ -6,16 +6,17 @@
 //! `Item`. The later commands of a long transaction are encoded as they arrive, so that `EXEC` does
 //! not hold up the node's other clients.
 
-use super::{executed, function, script};
+use super::{executed, script};
 use crate::resp::command::{ALL_KEYS, Action, Call, Command, CommandResult, Flags, InMulti, LOCAL};
 use crate::resp::executor::Executor;
-use crate::resp::item::{Item, TOO_LARGE, Then, check_size};
+use crate::resp::item::{Item, SEVERAL_CHAINS, TOO_LARGE, Then, chain_of, check_size};
 use crate::resp::peers::scripts::Scripts;
 use crate::resp::ring;
 use crate::resp::settings::{Encoded, Needs, Transaction};
 use crate::resp::syntax::KEYS;
 use crate::resp::users::Rights;
 use crate::resp::words::number;
+use chainring_commands::destination::Destination;
 use chainring_commands::limits::{DATABASES, ENTRY_BYTES};
 use chainring_commands::register::{self, SEVERAL_KEYS};
 use chainring_commands::{Fact, Reply, RunWriter, Spec};
@@ -139,12 +140,11 @@ fn encode_early(call: &mut Call<'_>, spec: &Spec) -> Option<()> {
     let is_early = call.settings.transaction.bytes > LONG_BYTES && !spec.has(Fact::Selects);
     let executor =
         call.shared.mode.chains().filter(|it| is_early && it.level().carries_limits())?;
-    let chain = executed::place(executor, spec.keys(call.words).map(|at| call.words[at])).ok()?;
     let (transaction, user) = (&mut call.settings.transaction, call.client.user());
     let after = transaction.steps.as_ref()?.len();
-    if transaction.encoded.last().is_none_or(|last| (last.after, last.chain) != (after, chain)) {
+    if transaction.encoded.last().is_none_or(|last| last.after != after) {
         let (items, needs) = (RunWriter::without_header(), Needs::default());
-        transaction.encoded.push(Encoded { after, count: 0, items, chain, user, needs });
+        transaction.encoded.push(Encoded { after, count: 0, items, user, needs });
         transaction.bytes += 4 * size_of::<Encoded>();
     }
     let last = transaction.encoded.last_mut()?;
@@ -193,8 +193,11 @@ fn check(call: &mut Call<'_>) -> Result<Option<&'static Spec>, Reply> {
     if call.shared.mode.is_ring() && !register::takes(spec) {
         return Err(Reply::Error(register::refusal(spec).into()));
     }
-    if (spec.has(Fact::ReadsAllKeys) || function::is_change(spec)) && executor.node().count() > 1 {
-        return Err(executed::SEVERAL_CHAINS);
+    // The transaction may select another database before this command.
+    let is_refused =
+        |db| Destination::of_command(call.map, db, spec, call.words) == Destination::NeedsOneChain;
+    if call.map.active().len() > 1 && spec.key_range().0 == 0 && (0..DATABASES).all(is_refused) {
+        return Err(SEVERAL_CHAINS);
     }
     executed::check_limits(call, executor, spec).map(|()| Some(spec))
 }
@@ -220,15 +223,24 @@ fn watch(call: &mut Call<'_>) -> CommandResult {
     }
     let (db, keys) = (call.settings.db, &call.words[1..]);
     let bytes = transaction.bytes + keys.iter().map(|key| key.len()).sum::<usize>();
-    let chain = executed::place(call.executor()?, keys.iter().copied());
-    let chain = chain.and_then(|chain| chain.filter(|_| bytes <= ENTRY_BYTES).ok_or(TOO_LARGE));
+    let item = Item::new(0, Some(Reads::Any), |run| run.watch(db, keys));
+    let chain = place(call, &item)
+        .and_then(|it| if bytes <= ENTRY_BYTES { Ok(it) } else { Err(TOO_LARGE) });
     let chain = chain.inspect_err(|_| call.settings.transaction.fail_watch())?;
     let key = ring::register(&call.shared.mode, keys.iter().map(|key| (db, *key)));
     let key = key.inspect_err(|_| call.settings.transaction.fail_watch())?;
     // On a ring, only a Paxos proposer sees a key's version, so `WATCH` takes the write path.
-    let item = Item::new(chain, key.is_none().then_some(Reads::Any), |run| run.watch(db, keys));
+    let reads = item.reads.filter(|_| key.is_none());
     let then = Then::Watch(db, keys.iter().map(|key| Key::from(*key)).collect());
-    Ok(Action::Run(Item { then, key, writes: false, ..item }.into()))
+    Ok(Action::Run(Item { chain, reads, then, key, ..item }.into()))
+}
+
+/// Returns the chain of an encoded item.
+fn place(call: &Call<'_>, item: &Item) -> Result<usize, Reply> {
+    if call.map.active().len() == 1 {
+        return Ok(0);
+    }
+    chain_of(call.executor()?, call.map, Destination::of_item(call.map, &item.bytes))
 }
 
 fn exec(call: &mut Call<'_>) -> CommandResult {
@@ -246,13 +258,6 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
     let (executor, steps) = (call.executor()?, steps.unwrap_or_default());
     let steps: Vec<Vec<&[u8]>> =
         steps.iter().map(|words| words.iter().map(Vec::as_slice).collect()).collect();
-    let specs = steps.iter().filter_map(|words| step(words).zip(Some(words)));
-    let keys = specs.flat_map(|(spec, words)| spec.keys(words).map(|at| words[at]));
-    let chain = executed::place(executor, keys.chain(watched.keys().map(|(_, key)| &key[..])))?;
-    let chain = chain.or_else(|| encoded.iter().find_map(|part| part.chain));
-    if encoded.iter().any(|part| part.chain.is_some() && part.chain != chain) {
-        return Err(executed::CROSS_SLOT);
-    }
     let user = call.client.user();
     if encoded
         .iter()
@@ -272,7 +277,7 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
     let mut made = Steps { db: call.settings.db, needs: Needs::default(), replied: 0 };
     call.settings.transaction.is_running = true;
     let (mut timer, mut added) = (Timer { began: Instant::now(), cpu_began: None }, Ok(()));
-    let item = Item::new(chain.unwrap_or(0), None, |run| {
+    let item = Item::new(0, None, |run| {
         let watched = watched.iter().map(|((db, key), version)| (*db, &key[..], *version));
         run.exec(made.db, watched, steps.len() + encoded.iter().map(|it| it.count).sum::<usize>());
         let mut encoded = encoded.into_iter().peekable();
@@ -290,7 +295,8 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
     let Steps { db, needs: Needs { scripts, writes, is_logged, may_publish }, .. } = made;
     let then = if db == call.settings.db { Then::Nothing } else { Then::Select(db) };
     let (reads, inner) = ((!is_logged).then_some(Reads::Any), (user, scripts));
-    let item = Item { key, reads, writes, may_publish, inner: Some(Box::new(inner)), then, ..item };
+    let (chain, inner) = (place(call, &item)?, Some(Box::new(inner)));
+    let item = Item { chain, key, reads, writes, may_publish, inner, then, ..item };
     check_size(executor, item.size()).map(|()| Action::Run(item.into()))
 }
 

@@ -51,7 +51,7 @@ pub(super) fn exchange(call: &Call<'_>, op: Op, reply: ToReply) -> CommandResult
 /// Runs an operation on each of the command's keys.
 pub(super) fn each(call: &Call<'_>, kind: Kind, reply: ToReply) -> CommandResult {
     let longest = (call.service.longest_key(), kv::MAX_VALUE_BYTES);
-    let parts = split::parts(kind, call.words, &**call.service, longest)?;
+    let parts = split::parts(kind, call.words, &|key| call.service.full(key), longest)?;
     let first = Request::new(call, if kind.is_read() { Op::Get } else { Op::Delete }, reply);
     let item = move |(key, value): Part| {
         let request = first.clone();
@@ -72,7 +72,7 @@ impl Request {
             check_length("value", value, kv::MAX_VALUE_BYTES)?;
         }
         if !self.op.is_read() {
-            check_space(&*self.service, &self.key)?;
+            check_space(self.service.full(&self.key))?;
         }
         Ok(Action::Run(self.into_item().into()))
     }

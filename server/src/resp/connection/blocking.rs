@@ -20,14 +20,13 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-/// The retry interval of a blocking command when the local replica reports writes to its keys.
+/// The retry interval of a blocking command when a member reports writes to its keys.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The same for a worker of a consumer group that an earlier worker will wake.
 const LATER_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The retry interval of a blocking command when the local replica belongs to another chain or has
-/// no lease.
+/// The retry interval of a blocking command when no member with a lease reports such writes.
 const POLL: Duration = Duration::from_millis(100);
 
 /// Maximum number of consecutive times that a blocking command yields to earlier waiters. If an
@@ -149,10 +148,21 @@ impl Connection {
         let interval = match executor.node().follows(chain) {
             Some(_) if blocking.waiter.is_later_worker() => LATER_INTERVAL,
             Some(_) => INTERVAL,
+            None if executor.watch_rows(chain, blocking.waiter.rows()) => INTERVAL,
             None => POLL,
         };
         self.wake_after(interval, woken);
         true
+    }
+
+    /// Has a parked command try again at once, so that it can change its queue.
+    pub(super) fn interrupt_blocking(&self) {
+        self.blocking.iter().for_each(|blocking| blocking.waiter.interrupt());
+    }
+
+    /// Records that the blocking command is in the queue of another chain now.
+    pub(super) fn move_blocking(&mut self, chain: usize) {
+        self.blocking.iter_mut().for_each(|blocking| blocking.chain = chain);
     }
 
     /// Schedules a wake-up for when `woken` ends, the command times out, or `longest` has passed.
@@ -204,7 +214,12 @@ impl Connection {
     /// Ends the blocked command with `reply` and returns its reply slot, unless an attempt is in
     /// flight.
     fn cancel_blocking(&mut self, reply: Reply) -> Option<u64> {
-        let command = self.runs.queues[self.blocking.as_ref()?.chain].cancel()?;
+        let blocking = self.blocking.as_ref()?;
+        let queue = &mut self.runs.queues[blocking.chain];
+        // A queue does not know that a command has blocked in another one.
+        let is_requeued = blocking.end.is_some() && queue.is_at_rest();
+        let last = queue.commands().len().checked_sub(1).filter(|_| is_requeued);
+        let command = queue.cancel().or_else(|| queue.withdraw(last?..last? + 1).pop())?;
         self.blocking.take()?.waiter.give_up();
         self.runs.release_rooms();
         let slot = command.slot;

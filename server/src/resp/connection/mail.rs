@@ -140,6 +140,7 @@ impl Connection {
             command: &Command::NEW,
             row: &Command::NEW,
             words: &words,
+            map: self.routing.map(),
             client: &self.client,
             settings: &mut self.settings,
             service: &self.service,

@@ -111,6 +111,20 @@ impl Runs {
         self.queues[number].commands().front()
     }
 
+    /// Returns whether a command, or a part of it, is queued.
+    pub(super) fn has_slot(&self, slot: u64) -> bool {
+        self.queues.iter().flat_map(Queue::commands).any(|it| it.slot == slot)
+    }
+
+    /// Appends a command that has been counted to a queue.
+    #[inline]
+    pub(super) fn push(&mut self, number: usize, command: Queued) {
+        if self.queues.len() <= number {
+            self.queues.resize_with(number + 1, || Queue::new(Rules::default()));
+        }
+        self.queues[number].push(command);
+    }
+
     /// Replaces the encoded arguments of the first command of a queue.
     pub(super) fn rewrite_first(&mut self, number: usize, bytes: Vec<u8>) {
         if let Some(first) = self.queues[number].first_mut() {
@@ -180,7 +194,7 @@ impl Runs {
 
 /// Returns the next group of commands to send from `queue`. They all precede reply slot `before`,
 /// and share the same user and RESP version.
-fn next_run(queue: &Queue<Queued>, before: u64) -> Option<(queue::Run, RunOptions<'_>)> {
+fn next_run(queue: &Queue<Queued>, before: u64, map: u32) -> Option<(queue::Run, RunOptions<'_>)> {
     let first = queue.commands().front().filter(|first| first.slot < before)?;
     let (mut user, mut bytes) = (None, 0);
     // The size of a missing script is not known, so only the first command may bring one.
@@ -203,7 +217,8 @@ fn next_run(queue: &Queue<Queued>, before: u64) -> Option<(queue::Run, RunOption
     let queue::Run { reads, is_persistent, .. } = run;
     let (resp3, user) = (first.protocol == Protocol::Resp3, user.map(|user| &**user));
     let (is_brief, key) = (!first.item.is_large, first.item.key.as_ref());
-    Some((run, RunOptions { resp3, reads, is_persistent, is_brief, key, user }))
+    let needs_route = false;
+    Some((run, RunOptions { resp3, reads, is_persistent, is_brief, key, user, map, needs_route }))
 }
 
 impl Connection {
@@ -219,30 +234,36 @@ impl Connection {
             tracking.prepare(slot, &mut item);
         }
         let (runs, protocol) = (&mut self.runs, self.client.protocol());
-        if runs.queues.len() <= number {
-            runs.queues.resize_with(number + 1, || Queue::new(Rules::default()));
-        }
-        if let ([script], Some(last)) = (item.scripts(), runs.queues[number].commands().back()) {
+        let last = runs.queues.get(number).and_then(|queue| queue.commands().back());
+        if let ([script], Some(last)) = (item.scripts(), last) {
             item.shares_scripts = self.shared.mode.is_chains()
                 && last.item.scripts().iter().any(|it| it.as_ptr() == script.as_ptr());
         }
         runs.count_in(&item);
         runs.is_held_up = item.holds_up();
-        runs.queues[number].push(Queued { slot, item, protocol });
+        // A part is made after its command was read, so it is placed by the map of this moment.
+        if matches!(item.then, Then::Part(_)) && self.routing.map().active().len() > 1 {
+            return self.requeue(Queued { slot, item, protocol });
+        }
+        runs.push(number, Queued { slot, item, protocol });
     }
 
     /// Sends the next group of commands from each queue that has no request in flight. Returns
     /// whether it sent anything.
     pub(super) fn send_runs(&mut self) -> bool {
-        if self.runs.is_empty() {
-            return false;
+        let is_rerouted = !self.routing.may_send() && {
+            self.reroute();
+            self.routing.may_send()
+        };
+        if self.runs.is_empty() || !self.routing.may_send() {
+            return is_rerouted;
         }
         let before = self.awaits_permit().unwrap_or(u64::MAX).min(self.first_unconfirmed());
         // Send the oldest command even if the reply buffer is full, since the buffered replies may
         // be waiting for its reply.
         let has_room = self.has_room_for_replies(self.reader.waiting());
         let before = if has_room { before } else { before.min(self.first + 1) };
-        let mut any = false;
+        let mut any = is_rerouted;
         // Limit concurrent reads on a ring, where each key is a separate request that may return a
         // large value.
         let width = if self.shared.mode.sends_by_key() { self.window.width() } else { usize::MAX };
@@ -265,9 +286,8 @@ impl Connection {
         let queue = &self.runs.queues[number];
         let may_leave =
             |options: &RunOptions| may_read || room.is_some() || options.reads.is_none();
-        let Some((run, options)) = next_run(queue, before).filter(|(_, it)| may_leave(it)) else {
-            return false;
-        };
+        let next = next_run(queue, before, self.routing.map().number);
+        let Some((run, options)) = next.filter(|(_, it)| may_leave(it)) else { return false };
         if self.pipeline.sheds() {
             self.refuse_unsent(number);
             return true;
@@ -288,7 +308,7 @@ impl Connection {
         }
         let (is_logged, began) = (options.reads.is_none(), self.began);
         let (room, deadline) = (room.filter(|_| !is_logged), self.service.deadline());
-        let chain = queue.commands()[0].item.chain;
+        let chain = if self.shared.mode.is_chains() { number } else { 0 };
         if let Some(executor) = self.shared.mode.executor().filter(|_| !options.is_brief) {
             let items = &mut items.map(|item| &item.bytes[..]);
             let request = executor.request(chain, options, items, scripts, &mut self.runs.stamps);
@@ -356,8 +376,11 @@ impl Connection {
             Ok(answers) => answers,
             Err(failure) => return self.fail_run(number, failure, began),
         };
-        self.pipeline.has_progressed = true;
         for answer in Answers::new(&answers).take(self.runs.queues[number].on_returned()) {
+            if let Answer::Moved(map) = answer {
+                return self.take_moved(number, map);
+            }
+            self.pipeline.has_progressed = true;
             if !matches!(answer, Answer::Reply(_)) && self.note_refusal(number, &answer) {
                 break;
             }
@@ -480,7 +503,7 @@ impl Connection {
 
     /// Splits an oversized command by key, or refuses it if it cannot be split.
     fn split(&mut self, number: usize, command: Queued) {
-        let Queued { slot, ref item, protocol } = command;
+        let item = &command.item;
         let Then::Split(spec, db, keys) = &item.then else {
             return self.answer(command, TOO_LARGE);
         };
@@ -491,11 +514,16 @@ impl Connection {
         else {
             return self.answer(command, TOO_LARGE);
         };
-        self.runs.count_out(item);
-        // Queue all per-key parts at once, since they must precede later commands that are already
-        // queued.
-        let parts = self.gather(slot, split).inspect(|item| self.runs.count_in(item));
-        let parts = parts.map(|item| Queued { slot, item: Box::new(item), protocol }).collect();
+        let parts = self.replace_by_parts(&command, split);
         self.runs.queues[number].push_parts(parts);
+    }
+
+    /// Makes all parts of a command that has left its queue. They are queued at once, since they
+    /// must precede the later commands that are queued already.
+    pub(super) fn replace_by_parts(&mut self, command: &Queued, split: Split) -> Vec<Queued> {
+        let Queued { slot, ref item, protocol } = *command;
+        self.runs.count_out(item);
+        let parts = self.gather(slot, split).inspect(|item| self.runs.count_in(item));
+        parts.map(|item| Queued { slot, item: Box::new(item), protocol }).collect()
     }
 }

@@ -9,6 +9,7 @@ use chainring_model::front::reader::{Audience, Reader};
 use chainring_model::kv::Value;
 use stateright::actor::Id;
 use std::sync::Mutex;
+use std::sync::atomic::AtomicUsize;
 use tokio::sync::{Notify, watch};
 
 const KEPT_BYTES: usize = 32 << 20;
@@ -19,6 +20,8 @@ pub(in crate::resp) struct Relay {
     backlog: Mutex<Backlog<KEPT_BYTES>>,
     pub has_grown: Notify,
     pub feeds: Vec<Feed>,
+    /// The number of chains that have not been removed.
+    pub chains: AtomicUsize,
 }
 
 /// One other chain, as it is read for one audience.
@@ -40,7 +43,8 @@ impl Relay {
                 Feed { chain, audience, reader, source: Mutex::default() }
             })
         });
-        Relay { backlog: Mutex::default(), has_grown: Notify::new(), feeds: feeds.collect() }
+        let (backlog, has_grown) = Default::default();
+        Relay { backlog, has_grown, feeds: feeds.collect(), chains: chains.into() }
     }
 
     /// Keeps the messages of an entry that the local replica has committed.

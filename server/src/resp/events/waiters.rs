@@ -147,7 +147,7 @@ impl Waiters {
 
     /// Wakes the clients that wait for the written keys. `rows` yields each storage key and whether
     /// the key still exists.
-    pub(super) fn wake<'a>(&self, rows: impl Iterator<Item = (&'a [u8], bool)>) {
+    pub(in crate::resp) fn wake<'a>(&self, rows: impl Iterator<Item = (&'a [u8], bool)>) {
         let by_row = self.by_row();
         if by_row.is_empty() {
             return;
@@ -169,6 +169,18 @@ impl Waiters {
                     Purpose::ReadInGroup(_) | Purpose::Pop => {}
                 }
             }
+        }
+    }
+
+    /// Has the clients of one key, or of all, try again, although no element may have come.
+    pub fn retry(&self, row: Option<&[u8]>) {
+        let by_row = self.by_row();
+        let notify = |states: &BTreeMap<u64, Arc<WaiterState>>| {
+            states.values().for_each(|state| state.woken.notify_one());
+        };
+        match row {
+            Some(row) => by_row.get(row).into_iter().for_each(notify),
+            None => by_row.values().for_each(notify),
         }
     }
 
@@ -240,6 +252,16 @@ impl Waiter {
         self.state.tries.send_modify(|tries| tries.failed = tries.begun);
         let state = Arc::clone(&self.state);
         async move { state.woken.notified().await }
+    }
+
+    /// Ends the wait for the next attempt.
+    pub fn interrupt(&self) {
+        self.state.woken.notify_one();
+    }
+
+    /// Returns the main rows of the keys that this waits for.
+    pub fn rows(&self) -> &[Vec<u8>] {
+        &self.rows
     }
 
     /// Records the start of an attempt. Returns whether a write has made an element available and

@@ -47,7 +47,7 @@ impl Executor {
     }
 
     fn feeds(&self, audience: Audience) -> impl Iterator<Item = &Feed> {
-        self.events().feeds().iter().filter(move |feed| feed.audience == audience)
+        self.events().feeds_in_use().filter(move |feed| feed.audience == audience)
     }
 
     /// Waits until the local replica has committed every entry that was acknowledged before the

@@ -4,6 +4,7 @@
 use super::Executor;
 use crate::resp::backend::{Backend, ReadSnapshot, Run};
 use chainring_commands::limits::Limits;
+use chainring_commands::shard_map::Base;
 use chainring_commands::{Level, Placement};
 use chainring_model::kv::Effects;
 use futures_util::future::BoxFuture;
@@ -44,8 +45,12 @@ impl Executor {
 }
 
 impl Backend for Detached {
-    fn placement(&self) -> Placement {
-        Placement { chains: self.chains, hash_tags: true }
+    fn base(&self) -> Base {
+        Placement { chains: self.chains, hash_tags: true }.into()
+    }
+
+    fn count(&self) -> usize {
+        self.chains as usize
     }
 
     fn level(&self) -> Level {

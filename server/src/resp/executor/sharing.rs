@@ -48,6 +48,7 @@ impl Executor {
         tasks.spawn(self.clone().serve(inbox));
         tasks.spawn(self.clone().update_all());
         tasks.spawn(self.clone().relay());
+        tasks.spawn(self.clone().exchange_wake_ups());
         let this = self.clone();
         tasks.spawn(async move {
             _ = timeout(START, this.catch_up(&|| false)).await;
@@ -183,6 +184,11 @@ impl Executor {
             };
             match decode_message(&message).map(|(packet, _)| packet) {
                 Ok(Packet::Early(change)) => self.apply(src, change),
+                Ok(Packet::Written(rows)) => {
+                    self.events()
+                        .waiters
+                        .wake(rows.iter().map(|(row, is_there)| (&row[..], *is_there)));
+                }
                 Ok(Packet::Response(ticket, response)) => calls.finish(ticket, response),
                 // Requests that wait must not keep out the updates that they wait for.
                 Ok(Packet::Request(ticket, request))
@@ -225,6 +231,7 @@ impl Executor {
                 Some(Response::Done)
             }
             Request::Changes(after) => self.read_changes(after).await,
+            Request::Watch(rows) => Some(self.watch_for(src, &rows)),
             Request::End => self.end_of_messages().await,
             Request::Read(from) => self.read_messages(from).await,
         }

@@ -39,6 +39,8 @@ pub(in crate::resp) enum Packet {
     Response(u64, Response),
     /// A change whose order does not matter, ahead of its update.
     Early(Change),
+    /// [Watched](Request::Watch) main rows that have been written, and whether their keys exist.
+    Written(Vec<(Value, bool)>),
 }
 
 #[derive(Deserialize, Serialize)]
@@ -56,6 +58,9 @@ pub(in crate::resp) enum Request {
     /// Asks for the chain's changed keys after an index, or else for where the member's changes
     /// end. The response is `Changes` or `Gone`.
     Changes(Option<u64>),
+    /// Asks to be told of writes of these main rows for a few seconds. The response is `Done` or
+    /// `Gone`.
+    Watch(Vec<Value>),
 }
 
 #[derive(Deserialize, Serialize)]

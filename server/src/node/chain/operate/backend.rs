@@ -1,23 +1,26 @@
 //! Connects clients to the chains, and runs the tasks that form batches and delete expired keys.
 
+use crate::config::NodeConfig;
+use crate::mutex::lock;
 use crate::node::chain::ChainProtocol;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::session::batches::gather;
 use crate::resp::{Backend, BackupSnapshot, Events, Executor, ReadSnapshot};
-use crate::status::nearly_full;
 use chainring_commands::limits::Limits;
-use chainring_commands::{Level, Placement, long_string_len, read_with};
+use chainring_commands::shard_map::Base;
+use chainring_commands::{Level, long_string_len, read_with};
 use chainring_model::busy::INTERVAL;
 use chainring_model::front::delivery::Member;
 use chainring_model::kv::Table;
 use chainring_runtime::clock::{BootClock, Clock};
 use futures_util::future::BoxFuture;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{
     AtomicBool,
     Ordering::{Relaxed, SeqCst},
 };
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -40,7 +43,7 @@ struct Node {
     context: Arc<Context<ChainProtocol>>,
 }
 
-/// Starts the tasks that batch client commands, delete expired keys and poll the replica's status.
+/// Starts the tasks that batch commands, delete expired keys, move keys and poll the replica.
 pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<()>) -> Executor {
     let runs = context.clients.iter().map(|client| {
         let (runs, gathered) = mpsc::unbounded_channel();
@@ -71,12 +74,14 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     _ = context.inputs.receivers.set(events.receivers());
     tasks.spawn(sweep(node.clone(), executor.clone(), was_large));
     tasks.spawn(executor.clone().answer_census());
+    tasks.spawn(executor.clone().watch_chains());
     tasks.spawn(async move {
         let mut look = interval(POLL_INTERVAL);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             look.tick().await;
             let is_alone = node.context.with_roster(|cluster| cluster.nodes.len() == 1);
+            events.set_chains(node.context.with_roster(|cluster| cluster.chains().count()));
             events.poll(node.member(node.own()), is_alone);
         }
     });
@@ -91,8 +96,7 @@ async fn sweep(node: Node, executor: Executor, was_large: Arc<AtomicBool>) {
     slices.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         look.tick().await;
-        let view = node.context.gateway(node.own()).and_then(|gateway| gateway.view());
-        if view.and_then(|view| view.head()) == Some(node.context.node.replica()) {
+        if node.is_head() {
             let mut is_first = true;
             while executor.sweep(node.own(), std::mem::take(&mut is_first)).await {
                 if !was_large.swap(false, Relaxed) {
@@ -120,8 +124,30 @@ impl Node {
 }
 
 impl Backend for Node {
-    fn placement(&self) -> Placement {
-        self.context.placement()
+    fn base(&self) -> Base {
+        self.context.base()
+    }
+
+    fn count(&self) -> usize {
+        self.context.clients.len()
+    }
+
+    fn is_head(&self) -> bool {
+        let view = self.context.gateway(self.own()).and_then(|gateway| gateway.view());
+        view.and_then(|view| view.head()) == Some(self.context.node.replica())
+    }
+
+    fn nodes(&self) -> BTreeMap<u32, usize> {
+        let chain = |node: &NodeConfig| (node.id, node.chain as usize - 1);
+        self.context.with_roster(|cluster| cluster.nodes.iter().map(chain).collect())
+    }
+
+    fn wants_cluster_mode(&self) -> bool {
+        self.context.members.tuning.has_cluster_mode()
+    }
+
+    fn report(&self, problems: Vec<String>, warnings: Vec<String>) {
+        *lock(&self.context.of_chains) = [problems, warnings];
     }
 
     fn out_of_contact(&self) -> std::collections::BTreeSet<u32> {
@@ -153,9 +179,7 @@ impl Backend for Node {
     }
 
     fn full(&self, chain: usize) -> Option<String> {
-        // Poisoning is harmless, since the list of nearly full disks is only replaced whole.
-        let full = self.context.full.lock().unwrap_or_else(PoisonError::into_inner);
-        full.get(chain).filter(|nodes| !nodes.is_empty()).map(nearly_full)
+        self.context.full(chain)
     }
 
     fn size_hint(&self, key: &[u8]) -> usize {

@@ -3,6 +3,7 @@
 use super::{DIGEST, DISK, Levels, MEMORY, greeting};
 use crate::config::Cluster;
 use crate::golden::Lines;
+use chainring_commands::shard_map::Hashing;
 
 #[test]
 fn bytes_are_what_they_were() {
@@ -12,8 +13,9 @@ fn bytes_are_what_they_were() {
         ("ring", include_str!("../../../../../tests/interface/ring.toml"), false),
     ] {
         let cluster = Cluster::parse(file).unwrap();
-        lines.add(&format!("settings({name})"), &greeting(&cluster.settings_with(hash_tags)));
-        lines.add(&format!("number({name})"), &cluster.wire_number_with(hash_tags).to_le_bytes());
+        let hashing = if hash_tags { Hashing::Tag } else { Hashing::Key };
+        lines.add(&format!("settings({name})"), &greeting(&cluster.settings_with(hashing)));
+        lines.add(&format!("number({name})"), &cluster.wire_number_with(hashing).to_le_bytes());
     }
     let levels = Levels { supported: 2, in_use: 1 };
     let announced = greeting(&levels.said().into());

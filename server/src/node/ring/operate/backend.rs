@@ -8,8 +8,9 @@ use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
 use crate::resp::{Backend, Executor, Position, Registers, Stored};
+use chainring_commands::Level;
 use chainring_commands::limits::Limits;
-use chainring_commands::{Level, Placement};
+use chainring_commands::shard_map::Base;
 use chainring_model::extension::Packet::Released;
 use chainring_model::kv::Key;
 use chainring_model::ring::encoding::Message;
@@ -70,8 +71,12 @@ async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Executor) {
 }
 
 impl Backend for Node {
-    fn placement(&self) -> Placement {
-        self.context.placement()
+    fn base(&self) -> Base {
+        Base::ONE
+    }
+
+    fn count(&self) -> usize {
+        1
     }
 
     fn level(&self) -> Level {
@@ -95,7 +100,7 @@ impl Backend for Node {
     }
 
     fn full(&self, _: usize) -> Option<String> {
-        self.context.full(&[])
+        self.context.full(0)
     }
 
     fn size_hint(&self, key: &[u8]) -> usize {

@@ -18,6 +18,7 @@ fn bytes_are_what_they_were() {
         Request: Of::Request(70_000, Request::End);
         Response: Of::Response(70_000, Response::Gone);
         Early: Of::Early(Change::Nothing);
+        Written: Of::Written(vec![("row".into(), true)]);
     }
     variants! { lines.add(bytes), Request as "Request",
         Kill: Of::Kill;
@@ -26,6 +27,7 @@ fn bytes_are_what_they_were() {
         End: Of::End;
         Read: Of::Read(place);
         Changes: Of::Changes(Some(300));
+        Watch: Of::Watch(vec!["row".into()]);
     }
     variants! { lines.add(bytes), Response as "Response",
         Killed: Of::Killed { was_busy: true };

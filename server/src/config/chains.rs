@@ -1,0 +1,130 @@
+//! Chains that were added to a cluster after it was created.
+//!
+//! A file lists gateways only for the chains that the cluster began with. Their number decides
+//! where keys are until they move, and each store records it. A node's actors for a later chain
+//! have ids that follow from its replica's, so adding a chain changes no other node's table.
+
+use super::grow::{said, without_nodes};
+use super::{Addresses, Cluster, NodeConfig, NodeTable, Protocol};
+use stateright::actor::Id;
+use std::path::Path;
+
+impl Cluster {
+    /// Returns the number of chains that the cluster was created with.
+    pub fn first_chains(&self) -> u32 {
+        self.nodes.first().map_or(1, |node| node.gateway.iter().count() as u32)
+    }
+
+    /// Lists for each chain the `Id`s of a node's gateway, and of that gateway's client.
+    pub(crate) fn gateways_of(&self, node: &NodeConfig) -> impl Iterator<Item = (Id, Id)> {
+        // Witnesses have 1 in the upper half.
+        let derived = |upper: u32| Id::from((upper as usize) << 32 | node.replica as usize);
+        let added = self.chains().skip(self.first_chains() as usize);
+        let added = added.map(move |chain| (derived(2 * chain), derived(2 * chain + 1)));
+        node.gateways().zip(node.doors()).chain(added)
+    }
+
+    /// Lists the `Id`s of all of a node's actors, also those for added chains.
+    pub(crate) fn actors_of(&self, node: &NodeConfig) -> impl Iterator<Item = Id> {
+        let added = self.gateways_of(node).skip(self.first_chains() as usize);
+        node.actors().chain(added.flat_map(<[Id; 2]>::from))
+    }
+
+    /// Returns the text of a cluster file with one more chain, which has no keys. Its nodes have
+    /// these addresses, in the order of the chain. The first `coordinators` of them decide its
+    /// views. `base` and `gap` are as for [`newcomer`](Self::newcomer).
+    ///
+    /// # Errors
+    /// When the result is invalid.
+    #[doc(hidden)]
+    pub fn add_chain(
+        text: &str,
+        addresses: Vec<Addresses>,
+        coordinators: usize,
+        (base, gap): (&Path, u32),
+    ) -> Result<String, String> {
+        let (mut cluster, mut text) = (Self::parse(text).map_err(said)?, text.to_string());
+        if cluster.protocol == Protocol::Ring {
+            return Err("a ring has no chains: `chainring join` adds a node to it".to_string());
+        }
+        let chain = cluster.chains().count() as u32 + 1;
+        for (place, addresses) in addresses.into_iter().enumerate() {
+            let mut node = cluster.unused_node(chain, base, if place == 0 { gap } else { 0 })?;
+            let after_doors = node.door.iter().max().map(|last| last + 1);
+            (node.joins, node.coordinator) = (false, after_doors.filter(|_| place < coordinators));
+            text = NodeTable::new(&node, addresses).appended_to(&text);
+            cluster.nodes.push(node);
+        }
+        Self::parse(&text).map_err(said)?;
+        Ok(text)
+    }
+
+    /// Returns the text of a cluster file without its last chain, which has to be an added one.
+    ///
+    /// # Errors
+    /// When there is no such chain, or the text is invalid.
+    #[doc(hidden)]
+    pub fn remove_chain(text: &str, chain: u32) -> Result<String, String> {
+        let cluster = Self::parse(text).map_err(said)?;
+        let last = cluster.chains().count() as u32;
+        if !(1..=last).contains(&chain) {
+            return Err(format!("there is no chain {chain}; the cluster has {last}"));
+        }
+        if chain <= cluster.first_chains() {
+            return Err(format!(
+                "the cluster was created with chain {chain}, so it cannot be removed; `chainring \
+                 chains move` can empty it"
+            ));
+        }
+        if chain < last {
+            return Err(format!("only the last chain can be removed, which is chain {last}"));
+        }
+        let ids = Vec::from_iter(cluster.nodes_of(chain).map(|node| node.id));
+        let mut file = without_nodes(text, &ids)?;
+        cluster.record_highest_ids(&mut file);
+        Self::parse(&file.to_string()).map_err(said)?;
+        Ok(file.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::Members;
+    use std::collections::BTreeSet;
+
+    const ONE: &str = "cluster = 1\nprotocol = 'chain'\n[[node]]\nid = 1\nudp = '127.0.0.1:7001'\n\
+        resp = '127.0.0.1:8001'\nreplica = 0\ngateway = 1\ndoor = 2\ncoordinator = 3\n";
+
+    fn grown(text: &str, ports: [u16; 3]) -> String {
+        let at = |port: u16| format!("127.0.0.1:{port}").parse().unwrap();
+        let addresses = ports.map(|port| Addresses::new(at(port), at(port + 1000)));
+        Cluster::add_chain(text, addresses.into(), 3, (Path::new("/nowhere"), 5)).unwrap()
+    }
+
+    #[test]
+    fn a_chain_is_added_and_removed_without_a_change_of_the_other_nodes() {
+        let text = grown(ONE, [7002, 7003, 7004]);
+        let (before, after) = (Cluster::parse(ONE).unwrap(), Cluster::parse(&text).unwrap());
+        assert_eq!((after.first_chains(), after.coordinators(2).len()), (1, 3));
+        assert_eq!(before.changes(&after).unwrap().added, after.nodes[1..]);
+        let actors = Vec::from_iter(after.nodes.iter().flat_map(|node| after.actors_of(node)));
+        assert_eq!((actors.len(), BTreeSet::from_iter(&actors).len()), (28, 28));
+        assert!(Cluster::remove_chain(&text, 1).unwrap_err().contains("was created with"));
+        let last = Cluster::parse(&Cluster::remove_chain(&text, 2).unwrap()).unwrap();
+        assert_eq!((after.changes(&last).unwrap().forgotten.len(), last.nodes), (3, before.nodes));
+    }
+
+    #[test]
+    fn an_old_file_learns_of_a_chain_that_was_added_removed_and_added_again() {
+        let first = grown(ONE, [7002, 7003, 7004]);
+        let second = grown(&Cluster::remove_chain(&first, 2).unwrap(), [7002, 7003, 7005]);
+        let mut members = Members::of_file(&second).unwrap();
+        Cluster::parse(&first).unwrap().nodes_of(2).for_each(|node| members.forget(node));
+        let expected = Cluster::parse(&second).unwrap();
+        assert_eq!(expected.starting_view(2).epoch, 1);
+        for old in [ONE, &first] {
+            assert_eq!(Cluster::parse(&members.apply(old).unwrap()).unwrap(), expected);
+        }
+    }
+}

@@ -1,0 +1,18 @@
+//! The zones of a cluster's nodes: groups of machines that may fail together.
+
+use super::{Cluster, Tuning};
+use chainring_model::coordinator::Zones;
+use std::collections::BTreeSet;
+
+impl Cluster {
+    /// Numbers the zone of each replica. There are none unless every node has a zone.
+    #[doc(hidden)]
+    pub fn zones(&self, tuning: &Tuning) -> Zones {
+        let named =
+            self.nodes.iter().map(|node| Some((node.replica(), tuning.addresses(node).zone?)));
+        let named: Vec<_> = named.collect::<Option<_>>().unwrap_or_default();
+        let names = BTreeSet::from_iter(named.iter().map(|(_, name)| name));
+        let number = |name| names.range::<&String, _>(..name).count() as u32;
+        named.iter().map(|(replica, name)| (*replica, number(name))).collect()
+    }
+}

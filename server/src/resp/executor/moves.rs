@@ -1,0 +1,200 @@
+//! Asks the chains which keys they own, and runs the [mover] of this node's chain.
+
+use super::{Executor, RunOptions};
+use crate::mutex::lock;
+use crate::resp::backend::encoded;
+use chainring_commands::move_state::step::{Report, Step};
+use chainring_commands::move_state::{Role, Status};
+use chainring_commands::{Answer, Answers, mover};
+use chainring_model::chain::Reads;
+use futures_util::future::{join, join_all};
+use std::sync::Mutex;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+
+/// The interval between two rounds of questions to all chains.
+const POLL: Duration = Duration::from_secs(1);
+
+/// The same for a head during a move.
+const QUICK_POLL: Duration = Duration::from_millis(100);
+
+/// How long a chain may take to report.
+const REPORT_TIME: Duration = Duration::from_secs(1);
+
+/// The pause of a mover that has nothing to copy, while its source looks for split commands.
+const IDLE_PAUSE: Duration = Duration::from_millis(20);
+
+/// Notes of more bytes than this show that clients write faster than a move copies.
+const BACKLOG_BYTES: u64 = 1 << 20;
+
+/// The interval between two comparisons of the chains' functions.
+const COMPARISON: Duration = Duration::from_secs(2);
+
+/// What this node has last heard from the chains.
+#[derive(Default)]
+pub(super) struct Chains {
+    /// The status of each chain that has answered, or `None` before the first round.
+    statuses: watch::Sender<Option<Vec<Option<Status>>>>,
+    /// The chains whose functions or `notify-keyspace-events` differ from those of chain 0.
+    differing: Mutex<Vec<u32>>,
+}
+
+impl Executor {
+    /// Has a chain take a step. Returns `None` if the outcome is unknown.
+    pub(in crate::resp) async fn step(&self, chain: u32, step: &Step) -> Option<Report> {
+        ((chain as usize) < self.node().count() && self.level().moves_keys()).then_some(())?;
+        let (reads, item) = (step.is_read().then_some(Reads::Any), encoded(|run| run.step(step)));
+        let options = RunOptions { reads, needs_route: true, ..RunOptions::default() };
+        let answers = self.ask_as(chain as usize, options, &item).await.ok()?;
+        let report = match Answers::new(&answers).next()? {
+            Answer::Report(report) => Report::decode(report)?,
+            Answer::Reply(error) => {
+                let why = String::from_utf8_lossy(error);
+                warn!(chain = chain + 1, why = why.trim_end(), "a step of a move has failed");
+                return None;
+            }
+            _ => return None,
+        };
+        self.events().learn(&report.status.ownership.map);
+        Some(report)
+    }
+
+    /// Asks one chain for its status, and then the others, whose answers are thus no older.
+    pub(in crate::resp) async fn statuses(&self, first: u32) -> Vec<Option<Status>> {
+        let known = self.status(first).await;
+        let ask =
+            async |chain| if chain == first { known.clone() } else { self.status(chain).await };
+        join_all((0..self.chains_in_use()).map(ask)).await
+    }
+
+    async fn status(&self, chain: u32) -> Option<Status> {
+        Some(timeout(REPORT_TIME, self.step(chain, &Step::Status)).await.ok()??.status)
+    }
+
+    /// Counts the chains that this node has a gateway to, and that have not been removed since.
+    pub(in crate::resp) fn chains_in_use(&self) -> u32 {
+        self.events().relay.get().map_or(1, |relay| relay.chains.load(Relaxed) as u32)
+    }
+
+    /// Waits briefly for the chains' maps. By an old one, a node would refuse commands whose keys
+    /// have since come together.
+    pub(crate) async fn await_maps(&self) {
+        if self.node().count() > 1 && self.level().moves_keys() {
+            let mut statuses = self.0.chains.statuses.subscribe();
+            _ = timeout(REPORT_TIME, statuses.wait_for(Option::is_some)).await;
+        }
+    }
+
+    /// Follows the chains and moves keys, until the node stops.
+    pub(crate) async fn watch_chains(self) {
+        if self.node().count() > 1 {
+            join(self.poll(), join(self.move_keys(), self.compare_functions())).await;
+        }
+    }
+
+    async fn poll(&self) {
+        loop {
+            let all = join_all((0..self.chains_in_use()).map(|chain| self.status(chain))).await;
+            let is_busy = |it: &Status| {
+                it.orders.open.is_some() || !matches!(it.ownership.role, Role::Idle | Role::Closed)
+            };
+            let is_quick = self.node().is_head() && all.iter().flatten().any(is_busy);
+            self.report(&all);
+            self.0.chains.statuses.send_replace(Some(all));
+            sleep(if is_quick { QUICK_POLL } else { POLL }).await;
+        }
+    }
+
+    async fn move_keys(&self) {
+        let (own, mut polled) = (self.node().own_chain(), self.0.chains.statuses.subscribe());
+        let first_step = |all: &[Option<Status>]| mover::first_step(all.get(own)?.as_ref()?, all);
+        while polled.changed().await.is_ok() {
+            if !self.node().is_head() || polled.borrow().as_deref().and_then(first_step).is_none() {
+                continue;
+            }
+            let all = self.statuses(own as u32).await;
+            let plan = all.get(own).and_then(|it| it.as_ref()?.ownership.plan());
+            let (mut next, mut rested, mut is_idle) = (first_step(&all), Instant::now(), false);
+            while let Some((chain, step)) = next.take().filter(|_| self.node().is_head()) {
+                // Leave half of the time to clients. No pause falls between the seal and its end.
+                if matches!(step, Step::Advance(..) | Step::Erase) {
+                    sleep(if is_idle { IDLE_PAUSE } else { rested.elapsed().min(POLL) }).await;
+                    rested = Instant::now();
+                }
+                let Some(report) = self.step(chain, &step).await else { break };
+                is_idle =
+                    report.page.as_ref().map_or(is_idle, |it| it.is_last && it.records.is_empty());
+                next = mover::next_step(plan, step, report);
+            }
+        }
+    }
+
+    /// At the head of chain 0, finds the chains that a change has not reached. A change takes the
+    /// chains one after the other, so a difference counts if it is seen twice.
+    async fn compare_functions(&self) {
+        let item = encoded(|run| {
+            run.command(0, ["FUNCTION", "DUMP"], false, 0);
+            run.notifications(None);
+        });
+        let options = RunOptions { reads: Some(Reads::Any), ..RunOptions::default() };
+        let mut before = Vec::new();
+        loop {
+            sleep(COMPARISON).await;
+            let (map, mut found) = (self.map(), Vec::new());
+            if self.node().own_chain() == 0 && self.node().is_head() && map.active().len() > 1 {
+                let ask = async |chain: &u32| {
+                    let answers = self.ask_by(&map, *chain, options, &item).await.ok()?;
+                    let is_reply = |it: &Answer| matches!(it, Answer::Reply([b'$', ..]));
+                    (Answers::new(&answers).filter(is_reply).count() == 2).then_some(answers)
+                };
+                let all = join_all(map.active().iter().map(ask)).await;
+                let differs = |it: &Option<_>| it.is_some() && all[0].is_some() && *it != all[0];
+                found.extend(
+                    map.active().iter().zip(&all).filter(|it| differs(it.1)).map(|it| *it.0),
+                );
+            }
+            before.retain(|chain| found.contains(chain));
+            *lock(&self.0.chains.differing) = std::mem::replace(&mut before, found);
+        }
+    }
+
+    /// Tells the node's status what an operator should know.
+    fn report(&self, all: &[Option<Status>]) {
+        let (mut problems, mut warnings) = (Vec::new(), Vec::new());
+        if self.node().wants_cluster_mode() && self.slot_ranges().is_none() {
+            problems.push(
+                "`cluster-mode` is refused, because some slots have keys in several chains: give \
+                 each slot to one chain with `chainring chains move --slots`"
+                    .to_string(),
+            );
+        }
+        problems.extend(lock(&self.0.chains.differing).iter().map(|chain| {
+            format!(
+                "chains 1 and {} have different functions or a different notify-keyspace-events: \
+                 repeat the last FUNCTION or CONFIG SET command",
+                chain + 1
+            )
+        }));
+        let own = all.get(self.node().own_chain()).filter(|_| self.node().is_head());
+        if let Some(Status { ownership, progress, .. }) = own.and_then(Option::as_ref)
+            && let Some(plan) = ownership.plan().filter(|plan| plan.source == ownership.chain)
+        {
+            let (keys, target) = (&plan.keys, plan.target + 1);
+            let is_heard = all.get(plan.target as usize).is_some_and(Option::is_some);
+            match ownership.role {
+                Role::Sealed(..) if !is_heard => problems.push(format!(
+                    "the keys of {keys} are unavailable until chain {target} has taken them: \
+                     start its nodes"
+                )),
+                Role::Sending(_) if progress.note_bytes > BACKLOG_BYTES => warnings.push(format!(
+                    "clients write faster than the move of {keys} to chain {target} copies, so it \
+                     cannot end: slow them down, or run `chainring chains cancel`"
+                )),
+                _ => {}
+            }
+        }
+        self.node().report(problems, warnings);
+    }
+}

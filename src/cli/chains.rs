@@ -1,0 +1,125 @@
+//! `chainring chains`: lists a cluster's chains, adds and removes one, and moves keys.
+
+mod list;
+mod moving;
+mod removal;
+
+use crate::cli::common::chains::{self, Refusal};
+use crate::cli::common::identity::Connecting;
+use crate::cli::common::machines::{Machines, on_this_machine};
+use crate::cli::common::members::{Change, spread};
+use crate::cli::common::newcomer::add_chain;
+use crate::cli::common::{Where, plan};
+use crate::cli::me;
+use chainring::config::{Cluster, Protocol};
+use clap::{Args, Subcommand};
+use std::process::ExitCode;
+
+/// What to do with the chains.
+#[derive(Args, Debug)]
+#[command(args_conflicts_with_subcommands = true)]
+pub struct ChainsArgs {
+    #[command(subcommand)]
+    command: Option<Command>,
+    #[command(flatten)]
+    list: Connecting<list::ListArgs>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Add a chain without keys.
+    ///
+    /// Start its nodes, and then restart the other nodes one at a time.
+    Add(Connecting<AddArgs>),
+    /// Move keys to a chain while clients use them.
+    ///
+    /// The move goes on if this command is interrupted or a node fails. Run it again to watch it.
+    Move(Connecting<moving::MoveArgs>),
+    /// Cancel the running move. The keys stay where they were.
+    Cancel(Connecting<Where>),
+    /// Move the keys of the last chain away, and forget its nodes.
+    Remove(Connecting<removal::RemoveArgs>),
+}
+
+/// The nodes of a new chain.
+#[derive(Args, Debug)]
+struct AddArgs {
+    /// Number of nodes, all on this machine. [default: 3]
+    #[arg(long, conflicts_with = "hosts", value_parser = clap::value_parser!(u32).range(1..=100))]
+    nodes: Option<u32>,
+    #[command(flatten)]
+    machines: Machines,
+    /// Number of coordinators. [default: 3, or 1 with fewer than 3 nodes]
+    #[arg(long, value_parser = ["1", "3", "5"])]
+    coordinators: Option<String>,
+    #[command(flatten)]
+    cluster: Where,
+}
+
+/// Runs the subcommand, or lists the chains.
+pub fn run(args: ChainsArgs) -> Result<ExitCode, String> {
+    match args.command {
+        None => list::run(&args.list.apply()),
+        Some(Command::Add(args)) => add(&args.apply()),
+        Some(Command::Move(args)) => moving::run(&args.apply()),
+        Some(Command::Cancel(args)) => moving::cancel(&args.apply()),
+        Some(Command::Remove(args)) => removal::run(&args.apply()),
+    }
+    .map(|()| ExitCode::SUCCESS)
+}
+
+fn add(args: &AddArgs) -> Result<(), String> {
+    let file = &args.cluster.file();
+    let change = Change::begin(file)?;
+    check_running(&change.cluster)?;
+    let given = if args.machines.is_empty() { Vec::new() } else { args.machines.nodes(1)? };
+    let count = if given.is_empty() { args.nodes.unwrap_or(3) as usize } else { given.len() };
+    let coordinators = args.coordinators.as_ref().and_then(|number| number.parse().ok());
+    let coordinators = coordinators.unwrap_or(if count < 3 { 1 } else { 3 });
+    if coordinators > count {
+        return Err(format!(
+            "--coordinators {coordinators} needs as many nodes, and there are {count}"
+        ));
+    }
+    let (is_local, given) = (given.is_empty(), given.into_iter().map(|(_, addresses)| addresses));
+    let addresses = match is_local {
+        true => on_this_machine(&change.cluster, args.machines.zones_of(count)?)?,
+        false => given.collect(),
+    };
+    let text = add_chain(file, &change.text, addresses, coordinators, is_local)?;
+    let told = change.commit(&text)?;
+    let cluster = Cluster::parse(&text).map_err(|error| error.to_string())?;
+    let (chain, me, file) = (cluster.chains().count() as u32, me(), file.display());
+    say!("Chain {chain} is in {file}. It has no keys yet.\n{}", spread(told));
+    plan::copies(&cluster).iter().for_each(|note| say!("note: {note}"));
+    say!(
+        "1. Start its nodes{}:",
+        if is_local { "" } else { ", each with this file and cluster.key" }
+    );
+    for node in cluster.nodes_of(chain) {
+        let init = format!("{me} init --config {file} --id {} && ", node.id);
+        let init = if is_local { "" } else { &init };
+        say!("   {init}{me} node --config {file} --id {}", node.id);
+    }
+    say!("2. Restart the other nodes, one at a time.");
+    say!("3. Move keys: {me} chains move --to {chain} --prefix PREFIX --check --config {file}");
+    Ok(())
+}
+
+/// Refuses a new chain while a running node could not take it.
+fn check_running(cluster: &Cluster) -> Result<(), String> {
+    for node in cluster.nodes.iter().filter(|_| cluster.protocol == Protocol::Chain) {
+        let why = match chains::status_at(cluster, node) {
+            Ok(status) if !status.can_move => {
+                "the cluster is below feature level 3: upgrade and start all nodes".to_string()
+            }
+            Ok(status) if status.gateways as usize > cluster.chains().count() => {
+                "it has not been restarted since a chain was removed: restart it first".to_string()
+            }
+            Ok(_) | Err(Refusal::Silent(_)) => continue,
+            Err(refusal) => refusal.why(),
+        };
+        return Err(format!("no chain was added, because of node {}: {why}", node.id));
+    }
+    Ok(())
+}

@@ -1,0 +1,145 @@
+//! `chainring chains move` and `cancel`.
+
+use crate::cli::common::chains::{self, Refusal, command};
+use crate::cli::common::moves::{Move, settle};
+use crate::cli::common::plural::count;
+use crate::cli::common::{Where, arguments};
+use chainring::config::Cluster;
+use chainring_commands::limits::DATABASES;
+use chainring_commands::move_state::Mode;
+use chainring_commands::shard_map::{PREFIX_BYTES, SLOTS, Selection};
+use clap::{ArgGroup, Args};
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt;
+use std::time::Duration;
+
+/// Which keys move, and where to.
+#[derive(Args, Debug)]
+#[command(group = ArgGroup::new("keys")
+    .args(["db", "prefix", "slots", "all"]).required(true).multiple(true))]
+pub struct MoveArgs {
+    /// The chain that is to have the keys.
+    #[arg(long, value_name = "CHAIN", value_parser = clap::value_parser!(u32).range(1..))]
+    to: u32,
+    /// Only keys of this database.
+    #[arg(long, value_parser = clap::value_parser!(u8).range(..i64::from(DATABASES)))]
+    db: Option<u8>,
+    /// Only keys that start with this. It is no pattern.
+    #[arg(long, allow_hyphen_values = true)]
+    prefix: Option<OsString>,
+    /// Only keys in these of Redis's hash slots.
+    #[arg(long, value_name = "FIRST-LAST", value_parser = slots)]
+    slots: Option<(u16, u16)>,
+    /// All keys.
+    #[arg(long, conflicts_with_all = ["db", "prefix", "slots"])]
+    all: bool,
+    /// Move nothing, and name the commands of clients that the move would split.
+    #[arg(long, conflicts_with = "force")]
+    check: bool,
+    /// Move the keys even if commands of clients then fail.
+    #[arg(long)]
+    force: bool,
+    /// Look for such commands for at least so long. [default: 10 with --check, otherwise 3]
+    #[arg(long, value_name = "SECONDS", conflicts_with = "force")]
+    #[arg(value_parser = arguments::seconds)]
+    watch: Option<u32>,
+    #[command(flatten)]
+    cluster: Where,
+}
+
+fn slots(text: &str) -> Result<(u16, u16), String> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    let slots = first.parse().ok().zip(last.parse().ok());
+    let slots = slots.filter(|(first, last)| first <= last && *last < SLOTS);
+    slots.ok_or_else(|| {
+        format!("write a slot or a range, such as 0-8191; the last is {}", SLOTS - 1)
+    })
+}
+
+/// Moves the keys from each chain that has some.
+pub fn run(args: &MoveArgs) -> Result<(), String> {
+    let prefix = args.prefix.as_ref().map_or(&[][..], |prefix| prefix.as_bytes());
+    if args.prefix.is_some() && !(1..=PREFIX_BYTES).contains(&prefix.len()) {
+        return Err(format!("--prefix takes 1 to {PREFIX_BYTES} bytes; --all moves all keys"));
+    }
+    if prefix.ends_with(b"*") {
+        show!("warning: the `*` is part of the prefix, which is no pattern.\n");
+    }
+    let slots = args.slots.unwrap_or(Selection::ALL.slots);
+    let keys = Selection { db: args.db, prefix: prefix.into(), slots };
+    let (mode, usual) = match (args.check, args.force) {
+        (true, _) => (Mode::Check, 10),
+        (_, true) => (Mode::Force, 0),
+        _ => (Mode::Move, 3),
+    };
+    let (cluster, target) = (args.cluster.read()?, args.to - 1);
+    let watch = Duration::from_secs(args.watch.unwrap_or(usual).min(86_400).into());
+    check_gateways(&cluster, args.to)?;
+    let (_, status) = chains::status(&cluster).map_err(Refusal::why)?;
+    let mut sources = status.map.owners(&keys);
+    sources.remove(&target);
+    if sources.is_empty() {
+        say!("Chain {} has {keys} already.", args.to);
+    }
+    for source in sources {
+        carry_out(&cluster, &Move { keys: keys.clone(), source, target, mode, watch })?;
+    }
+    if mode == Mode::Check {
+        say!(
+            "Nothing was moved. A check sees only what clients send meanwhile. After the move, \
+             MSET and the order of a pipeline hold only within each chain, and a backup is of one \
+             moment only for each chain."
+        );
+    }
+    settle(&cluster)
+}
+
+/// Runs one move, and says how it went.
+pub(super) fn carry_out(cluster: &Cluster, it: &Move) -> Result<(), String> {
+    let (progress, keys, source) = (it.run(cluster)?, &it.keys, it.source + 1);
+    it.judge(&progress)?;
+    match it.mode {
+        Mode::Check => say!(
+            "In {} s, chain {source} saw no command that a move of {keys} would split.",
+            it.watch.as_secs()
+        ),
+        Mode::Move | Mode::Force => say!(
+            "Moved {keys} from chain {source} to chain {}: about {}.",
+            it.target + 1,
+            count(progress.found, "key", "keys")
+        ),
+    }
+    Ok(())
+}
+
+/// Refuses a move while a running node cannot reach all chains.
+pub(super) fn check_gateways(cluster: &Cluster, target: u32) -> Result<(), String> {
+    let count = cluster.chains().count() as u32;
+    if target > count {
+        return Err(format!("there is no chain {target}; `chainring chains add` adds one"));
+    }
+    for node in &cluster.nodes {
+        let why = match chains::status_at(cluster, node) {
+            Ok(status) if status.gateways < count => {
+                format!("it has not been restarted since chain {count} was added: restart it first")
+            }
+            Ok(_) | Err(Refusal::Silent(_)) => continue,
+            Err(refusal) => refusal.why(),
+        };
+        return Err(format!("nothing was moved, because of node {}: {why}", node.id));
+    }
+    Ok(())
+}
+
+/// Cancels the running move.
+pub fn cancel(cluster: &Where) -> Result<(), String> {
+    let cluster = cluster.read()?;
+    let (node, _) = chains::status(&cluster).map_err(Refusal::why)?;
+    let cancelled: Option<u32> =
+        chains::ask(&cluster, node, &command("CANCELMOVE")).map_err(Refusal::why)?;
+    match cancelled {
+        Some(_) => say!("The move is cancelled. Its keys stay where they were."),
+        None => say!("No move is running."),
+    }
+    Ok(())
+}

@@ -1,0 +1,56 @@
+//! `chainring chains remove`.
+
+use super::moving::{carry_out, check_gateways};
+use crate::cli::common::Where;
+use crate::cli::common::chains::{self, Refusal, command};
+use crate::cli::common::members::{Change, spread};
+use crate::cli::common::moves::{Move, settle};
+use chainring::config::Cluster;
+use chainring_commands::move_state::Mode;
+use chainring_commands::shard_map::Selection;
+use clap::Args;
+use std::time::Duration;
+
+/// Which chain is removed.
+#[derive(Args, Debug)]
+pub struct RemoveArgs {
+    /// The last chain, which `chains add` has added.
+    chain: u32,
+    /// The chain that gets its keys.
+    #[arg(long, value_name = "CHAIN", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+    to: u32,
+    #[command(flatten)]
+    cluster: Where,
+}
+
+/// How long nodes get to learn the new map, and to finish the requests that they have sent by the
+/// old one.
+const DRAINING: Duration = Duration::from_secs(3);
+
+/// Empties the chain, closes it, and forgets its nodes.
+pub fn run(args: &RemoveArgs) -> Result<(), String> {
+    let (file, RemoveArgs { chain, to, .. }) = (&args.cluster.file(), args);
+    let change = Change::begin(file)?;
+    let (cluster, text) = (&change.cluster, Cluster::remove_chain(&change.text, *chain)?);
+    if to == chain {
+        return Err("--to has to name another chain".to_string());
+    }
+    let (_, status) = chains::status(cluster).map_err(Refusal::why)?;
+    if status.map.active().contains(&(chain - 1)) {
+        check_gateways(cluster, *to)?;
+        // Keys that come together split no command.
+        let (keys, mode, watch) = (Selection::ALL, Mode::Force, Duration::ZERO);
+        carry_out(cluster, &Move { keys, source: chain - 1, target: to - 1, mode, watch })?;
+    }
+    settle(cluster)?;
+    let (node, _) = chains::status(cluster).map_err(Refusal::why)?;
+    let closed = chains::ask::<()>(cluster, node, command("CLOSECHAIN").arg(chain));
+    closed.map_err(|refusal| format!("chain {chain} stays: {}", refusal.why()))?;
+    std::thread::sleep(DRAINING);
+    let told = change.commit_unchecked(&text)?;
+    let nodes = Vec::from_iter(cluster.nodes_of(*chain).map(|node| node.id.to_string()));
+    say!("Chain {chain} is removed from {}.\n{}", file.display(), spread(told));
+    say!("Its nodes ({}) stop, and their directories can be deleted.", nodes.join(", "));
+    Ok(())
+}

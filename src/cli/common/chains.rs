@@ -1,0 +1,100 @@
+//! Asks a cluster's nodes which keys its chains have.
+
+use super::failure::Failure;
+use super::way;
+use chainring::config::{Cluster, NodeConfig, Tuning};
+use chainring_commands::move_state::ChainsStatus;
+use chainring_commands::shard_map::{Base, Hashing, ShardMap};
+use redis::{Cmd, FromRedisValue, RedisError};
+use std::time::Duration;
+
+/// How long a node may take to answer. It waits a second or two for a chain that is down.
+const PATIENCE: Duration = Duration::from_secs(8);
+
+/// Why a node has not carried out a subcommand of `CHAINRING`.
+pub enum Refusal {
+    /// It does not answer, or is another node than the file says.
+    Silent(String),
+    /// Its release lacks the subcommand.
+    Old,
+    /// The code and the text of its error reply.
+    Error(String, String),
+}
+
+impl Refusal {
+    /// Returns the reason for the user.
+    pub fn why(self) -> String {
+        match self {
+            Refusal::Silent(why) | Refusal::Error(_, why) => why,
+            Refusal::Old => "it runs an earlier release: upgrade all nodes".to_string(),
+        }
+    }
+}
+
+/// Builds a subcommand of `CHAINRING`.
+pub fn command(name: &str) -> Cmd {
+    redis::cmd("CHAINRING").arg(name).take()
+}
+
+/// Sends a command to one node.
+pub fn ask<T: FromRedisValue>(
+    cluster: &Cluster,
+    node: &NodeConfig,
+    command: &Cmd,
+) -> Result<T, Refusal> {
+    let silent = |failure: Failure| Refusal::Silent(format!("node {}: {}", node.id, failure.why));
+    let refusal = |error: RedisError| match (error.code(), error.detail()) {
+        (Some("ERR"), Some(why)) if why.starts_with("unknown subcommand") => Refusal::Old,
+        (Some(code @ ("ERR" | "BUSY" | "TRYAGAIN" | "UNKNOWN")), Some(why)) => {
+            Refusal::Error(code.into(), why.into())
+        }
+        (Some(code @ "NOPERM"), _) => {
+            let why = "this needs a user with the `admin` permission and no key patterns";
+            Refusal::Error(code.into(), why.into())
+        }
+        _ => silent(Failure::of(cluster, node, &error)),
+    };
+    let connected = way::connect(cluster, node, PATIENCE).map_err(Refusal::Silent)?;
+    let mut connection = connected.map_err(refusal)?;
+    let said: String = self::command("STATUS").query(&mut connection).map_err(refusal)?;
+    way::said_by(cluster, node, &said).map_err(silent)?;
+    command.query(&mut connection).map_err(refusal)
+}
+
+/// Asks one node what it knows of the chains.
+pub fn status_at(cluster: &Cluster, node: &NodeConfig) -> Result<ChainsStatus, Refusal> {
+    let text: String = ask(cluster, node, &command("CHAINS"))?;
+    serde_json::from_str(&text).map_err(|_| {
+        Refusal::Silent(format!("node {}: its reply is not understood: use its program", node.id))
+    })
+}
+
+/// Returns the first node that reaches all chains, or else the one that reaches most, and its view.
+pub fn status(cluster: &Cluster) -> Result<(&NodeConfig, ChainsStatus), Refusal> {
+    let reached = |status: &ChainsStatus| status.chains.iter().flatten().count();
+    let (mut best, mut refusal) = (None, Refusal::Silent("the cluster has no node".into()));
+    for node in &cluster.nodes {
+        match status_at(cluster, node) {
+            Ok(it) if !it.can_move || reached(&it) == cluster.chains().count() => {
+                return Ok((node, it));
+            }
+            Ok(it) if best.as_ref().is_none_or(|(_, best)| reached(best) < reached(&it)) => {
+                best = Some((node, it));
+            }
+            Ok(_) => {}
+            Err(silent @ Refusal::Silent(_)) => refusal = silent,
+            Err(refusal) => return Err(refusal),
+        }
+    }
+    best.ok_or(refusal)
+}
+
+/// Returns the map of a cluster's keys. If no node tells, that is the one that the file implies.
+pub fn map(cluster: &Cluster, tuning: &Tuning) -> ShardMap {
+    let told = (cluster.chains().count() > 1).then(|| status(cluster).ok()).flatten();
+    told.map(|(_, status)| status.map).unwrap_or_else(|| {
+        let chains = cluster.first_chains();
+        let hashing = tuning.hashing().filter(|_| chains > 1).unwrap_or(Hashing::Key);
+        ShardMap::new(Base { chains, hashing })
+    })
+}

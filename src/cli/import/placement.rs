@@ -1,0 +1,54 @@
+//! Gives a new cluster the placement of keys that a backup records, by moves of no keys.
+
+use crate::cli::common::chains::{self, Refusal};
+use crate::cli::common::file::{CLUSTER_FILE, parse, read_text};
+use crate::cli::common::machines::on_this_machine;
+use crate::cli::common::moves::{Move, settle, wait};
+use crate::cli::common::newcomer::add_chain;
+use chainring::config::{self, Cluster};
+use chainring_commands::move_state::Mode;
+use chainring_commands::shard_map::{Rule, Selection, ShardMap};
+use std::path::Path;
+use std::time::Duration;
+
+/// Adds chains of three nodes to the new cluster in `dir`, until it has `count`.
+pub fn add_chains(dir: &Path, count: u32) -> Result<Cluster, String> {
+    let file = &dir.join(CLUSTER_FILE);
+    let (mut text, mut cluster) = read_text(file)?;
+    while (cluster.chains().count() as u32) < count {
+        text = add_chain(file, &text, on_this_machine(&cluster, vec![None; 3])?, 3, true)?;
+        cluster = parse(&text, file)?;
+        let written = config::write(file, &text);
+        written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    }
+    Ok(cluster)
+}
+
+/// Repeats the moves that have led to `map`, or says why the cluster cannot have that placement.
+pub fn repeat(cluster: &Cluster, map: &ShardMap) -> Result<(), String> {
+    let (count, first) = (cluster.chains().count() as u32, map.base().chains);
+    let is_named = |rule: &Rule| rule.to < count && rule.from.is_none_or(|from| from < count);
+    if count == 1 || map.rules().is_empty() && first > 1 {
+        return Ok(());
+    }
+    if first > 1 && first != cluster.first_chains() || !map.rules().iter().all(is_named) {
+        say!(
+            "note: this cluster has other chains than that of the backup, and places the keys by \
+             its own rule. Commands on several keys may fail until `chains move` unites them."
+        );
+        return Ok(());
+    }
+    wait(cluster, |status| status.can_move.then_some(()))?;
+    let start = (first == 1).then_some(Rule { keys: Selection::ALL, from: None, to: 0 });
+    for Rule { keys, from, to } in start.iter().chain(map.rules()) {
+        let (_, status) = chains::status(cluster).map_err(Refusal::why)?;
+        let is_source = |chain: &u32| chain != to && from.is_none_or(|from| from == *chain);
+        for source in status.map.owners(keys).into_iter().filter(is_source) {
+            let (keys, mode, watch) = (keys.clone(), Mode::Force, Duration::ZERO);
+            let it = Move { keys, source, target: *to, mode, watch };
+            it.judge(&it.run(cluster)?)?;
+        }
+        settle(cluster)?;
+    }
+    Ok(())
+}
