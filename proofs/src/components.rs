@@ -16,12 +16,14 @@ mod import;
 mod leaving;
 mod listing;
 mod memory;
+mod moves;
 mod pages;
 mod race;
 mod reader;
 mod resume;
 mod rollback;
 mod roster;
+mod route;
 mod snapshot;
 mod steps;
 
@@ -47,6 +49,8 @@ pub fn all() -> Vec<System> {
     all.push(rollback::system());
     all.extend(leaving::systems());
     all.extend(memory::systems());
+    all.extend(moves::systems());
+    all.push(route::system());
     all.sort_by_key(System::family);
     all
 }
