@@ -183,6 +183,9 @@ fn check(args: &TortureArgs) -> Result<(), String> {
     if args.max_pause.is_some() && !args.workload.contains(&Workload::Pauses) {
         return Err("--max-pause needs the workload `pauses`; add it to --workload".to_string());
     }
+    if args.workload.contains(&Workload::Moves) && args.chains < 2 {
+        return Err("--workload moves needs several chains; add --nodes 6 --chains 2".to_string());
+    }
     if args.pairs.is_some() && args.nodes < 3 {
         return Err("--pairs needs three coordinators; give at least 3 --nodes".to_string());
     }
@@ -260,7 +263,7 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     workloads.sort_unstable();
     workloads.dedup();
     let mut shared = Shared::new(seed, start, nodes.doors.clone(), args.read_policy.clone());
-    shared.chains = args.chains;
+    (shared.chains, shared.dir) = (args.chains, dir.into());
     // Clients that gave up sooner would take slow answers for a pause, and pile up further writes.
     shared.patience = Duration::from_secs(args.max_pause.unwrap_or(0).into());
     let clients = Clients::start(&workloads, args.clients, shared)?;

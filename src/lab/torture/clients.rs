@@ -3,7 +3,7 @@
 use super::asks::{Ask, Habits, Key};
 use super::workloads::session::{Session, Shared};
 use super::workloads::{Histories, Workload, large, locks, queue, transactions};
-use super::workloads::{caches, messages, pauses, scripts};
+use super::workloads::{caches, messages, moves, pauses, scripts};
 use chainring_client::Connection;
 use chainring_proofs::history::search::{Call, Told};
 use redis::ConnectionLike;
@@ -46,6 +46,7 @@ impl Clients {
             Workload::Large => each.min(large::CLIENTS),
             Workload::Caches | Workload::Messages => chains + each,
             Workload::Scripts => chains,
+            Workload::Moves => moves::CLIENTS,
             Workload::Pauses => chains * pauses::CLIENTS,
             _ => each,
         };
@@ -103,6 +104,7 @@ fn run(workload: Workload, number: u64, place: u32, shared: &Shared) -> (Vec<See
         Workload::Messages => histories.messages = messages::run(session(), place),
         Workload::Scripts => histories.scripts = scripts::run(session(), place),
         Workload::Pauses => histories.pauses = pauses::run(session(), place),
+        Workload::Moves => histories.moves = moves::run(session(), place),
     }
     (seen, histories)
 }

@@ -14,15 +14,40 @@ use std::time::{Duration, Instant};
 /// How long a command is repeated while the cluster refuses it.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs this program's commands on a cluster, and appends their output to `log-operator`.
+/// Runs this program's commands on a cluster, and appends their output to a log.
 pub struct Operator {
     dir: PathBuf,
+    log: PathBuf,
     rng: Dice,
 }
 
 impl Operator {
     pub fn new(dir: &Path, seed: u64) -> Self {
-        Operator { dir: dir.to_path_buf(), rng: Dice::new(seed) }
+        Self::with_log(dir, "log-operator", seed)
+    }
+
+    /// Creates an operator who works beside others.
+    pub fn with_log(dir: &Path, log: &str, seed: u64) -> Self {
+        Operator { dir: dir.to_path_buf(), log: dir.join(log), rng: Dice::new(seed) }
+    }
+
+    /// Runs a command, and kills it once `goes_on` is false. Returns what it printed if it has
+    /// succeeded.
+    pub fn run_while(
+        &self,
+        command: &str,
+        goes_on: impl Fn() -> bool,
+    ) -> io::Result<Option<String>> {
+        let (earlier, mut child) = (self.logged().map_or(0, |it| it.len()), self.spawn(command)?);
+        while child.try_wait()?.is_none() && goes_on() {
+            sleep(Duration::from_millis(10));
+        }
+        child.kill()?;
+        child.wait()?.success().then(|| Ok(self.logged()?.split_off(earlier))).transpose()
+    }
+
+    fn logged(&self) -> io::Result<String> {
+        std::fs::read_to_string(&self.log)
     }
 
     /// Runs a command that would do harm. Returns an error unless it is refused.
@@ -44,14 +69,13 @@ impl Operator {
 
     /// Runs two commands at once. Returns whether each succeeded, and what both printed.
     pub fn run_both(&self, commands: &[String; 2]) -> io::Result<([bool; 2], String)> {
-        let log = || std::fs::read_to_string(self.dir.join("log-operator"));
-        let earlier = log().map_or(0, |text| text.len());
+        let earlier = self.logged().map_or(0, |text| text.len());
         let children = commands.each_ref().map(|command| self.spawn(command));
         let [first, second] = children.map(|child| match child?.wait()? {
             status if matches!(status.code(), Some(0 | 1)) => Ok(status.success()),
             status => Err(io::Error::other(format!("a command has ended with {status}"))),
         });
-        Ok(([first?, second?], log()?.split_off(earlier)))
+        Ok(([first?, second?], self.logged()?.split_off(earlier)))
     }
 
     /// Repeats a command until it succeeds.
@@ -86,8 +110,7 @@ impl Operator {
     }
 
     fn spawn(&self, command: &str) -> io::Result<Child> {
-        let mut log =
-            File::options().create(true).append(true).open(self.dir.join("log-operator"))?;
+        let mut log = File::options().create(true).append(true).open(&self.log)?;
         writeln!(log, "$ {command}")?;
         let mut program = Command::new(std::env::current_exe()?);
         program.args(command.split(' ')).arg("--config").arg(self.dir.join(file::CLUSTER_FILE));

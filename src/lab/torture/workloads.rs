@@ -6,6 +6,7 @@ pub mod large;
 mod listener;
 pub mod locks;
 pub mod messages;
+pub mod moves;
 pub mod pauses;
 pub mod queue;
 pub mod scripts;
@@ -36,6 +37,9 @@ pub enum Workload {
     Scripts,
     /// Small writes to each chain, which measure its longest pause.
     Pauses,
+    /// Moves of the other workloads' keys between chains, with scans and backups that are checked
+    /// for missing keys. Needs --chains.
+    Moves,
 }
 
 impl Display for Workload {
@@ -84,6 +88,7 @@ pub struct Histories {
     pub messages: Vec<(Sent, counters::Op)>,
     pub scripts: Vec<(Sent, counters::Op)>,
     pub pauses: Vec<(Sent, counters::Op)>,
+    pub moves: Vec<(Sent, moves::Op)>,
 }
 
 /// The result of checking one workload's history.
@@ -108,6 +113,7 @@ impl Histories {
         self.messages.append(&mut other.messages);
         self.scripts.append(&mut other.scripts);
         self.pauses.append(&mut other.pauses);
+        self.moves.append(&mut other.moves);
     }
 
     /// The operations of all workloads.
@@ -123,6 +129,7 @@ impl Histories {
             .chain(each(&self.messages))
             .chain(each(&self.scripts))
             .chain(each(&self.pauses))
+            .chain(each(&self.moves))
     }
 
     /// Judges a workload, unless it is the registers. `max_pause` is in seconds.
@@ -137,6 +144,7 @@ impl Histories {
             Workload::Messages => Some(messages::judge(&self.messages)),
             Workload::Scripts => Some(scripts::judge(&self.scripts)),
             Workload::Pauses => Some(pauses::judge(&self.pauses, max_pause)),
+            Workload::Moves => Some(moves::judge(&self.moves)),
         }
     }
 }

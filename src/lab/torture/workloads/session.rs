@@ -6,6 +6,7 @@ use chainring_client::Connection;
 use chainring_proofs::simulate::dice::Dice;
 use chainring_tools::pages::is_node_failure;
 use redis::{Cmd, ConnectionLike, Value};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
@@ -23,6 +24,8 @@ pub struct Shared {
     pub seed: u64,
     /// The number of chains; 1 unless it is set.
     pub chains: u32,
+    /// The cluster's directory; empty unless it is set.
+    pub dir: PathBuf,
     pub stop: AtomicBool,
     /// How long each client waits for an answer at least.
     pub patience: Duration,
@@ -48,6 +51,7 @@ impl Shared {
             start,
             seed,
             chains: 1,
+            dir: PathBuf::new(),
             patience: Duration::ZERO,
             stop,
             doors,
