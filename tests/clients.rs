@@ -12,6 +12,7 @@ mod deadline;
 mod failover;
 mod other_chains;
 mod pressure;
+mod slots;
 
 use self::failover::count_through_faults;
 use crate::harness::keys::{PASSWORD, guarded};
@@ -39,6 +40,13 @@ const PROTOCOLS: [Protocol; 2] = [Protocol::Chain, Protocol::Ring];
 
 fn clusters() -> [Cluster; 2] {
     PROTOCOLS.map(|protocol| Cluster::of(protocol, 3))
+}
+
+/// Adds a cluster of two chains, between which half of the slots have moved.
+fn clusters_and_two_chains() -> impl Iterator<Item = Cluster> {
+    let grown = crate::growing::grown(1);
+    grown.move_keys(2, "--slots 8192-16383");
+    clusters().into_iter().chain([grown])
 }
 
 /// Runs a program to its end; what it said, if it failed.
@@ -90,7 +98,7 @@ fn libraries_of_python() {
     if !has_tool("python3", &["-m", "pip", "--version"]) {
         return;
     }
-    let clusters = clusters();
+    let clusters = Vec::from_iter(clusters_and_two_chains());
     let guarded = has_tool("openssl", &["version"]).then(|| guarded(Protocol::Chain));
     let mut installed = Vec::new();
     for (package, uses) in PYTHON {
@@ -132,7 +140,7 @@ fn libraries_of_node() {
     if !installs("ioredis and node-redis", npm.args(NODE).current_dir(dir.path())) {
         return;
     }
-    for cluster in clusters() {
+    for cluster in clusters_and_two_chains() {
         let mut node = Command::new("node");
         let node = node.current_dir(dir.path()).arg(program("node.mjs")).args(ports(&cluster));
         run(node).unwrap_or_else(|why| panic!("{why}"));
@@ -153,7 +161,7 @@ fn libraries_of_node() {
 
 #[test]
 fn the_library_of_rust() {
-    for cluster in clusters() {
+    for cluster in clusters_and_two_chains() {
         for address in &cluster.resp {
             let client = redis::Client::open(format!("redis://{address}")).expect("an address");
             let mut connection = client.get_connection().expect("a node");

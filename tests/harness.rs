@@ -371,6 +371,29 @@ impl Cluster {
         self.resp = addresses(&text);
     }
 
+    /// Runs a command on the cluster. Returns all that it said, as an error if it failed.
+    pub fn operate(&self, line: &str) -> Result<String, String> {
+        let out = output(chainring().args(line.split(' ')).arg("--config").arg(self.file()));
+        let said = String::from_utf8_lossy(&[out.stdout, out.stderr].concat()).into_owned();
+        if out.status.success() { Ok(said) } else { Err(said) }
+    }
+
+    /// Adds a chain of so many nodes, and starts none of them.
+    pub fn add_chain(&mut self, nodes: usize) {
+        let (_choosing_ports, before) = (starting(), std::fs::read_to_string(self.file()).unwrap());
+        self.operate(&format!("chains add --nodes {nodes}")).unwrap();
+        let text = std::fs::read_to_string(self.file()).expect("a file of ours");
+        let tables = text.split("[[node]]").skip(before.split("[[node]]").count());
+        // The ports were free, but one may belong to a node of another test that is down.
+        _ = are_new(&String::from_iter(tables));
+        self.add();
+    }
+
+    /// Waits until `chainring status` says HEALTHY.
+    pub fn until_healthy(&self) {
+        eventually("it is healthy", || self.report()["verdict"]["state"] == "healthy");
+    }
+
     /// What `chainring status` says, in words.
     pub fn words(&self) -> String {
         String::from_utf8_lossy(&self.ask(&[]).stdout).into_owned()

@@ -331,8 +331,8 @@ fn the_parts_of_a_node_import_downward_only() {
 #[test]
 fn commands_share_only_what_is_common_the_status_and_the_coordinators() {
     let commands = [
-        "cluster", "export", "forget", "join", "keygen", "node", "passwd", "plan", "recover",
-        "replace", "reform", "relocate", "shell", "upkeep",
+        "chains", "cluster", "export", "forget", "join", "keygen", "node", "passwd", "plan",
+        "recover", "replace", "reform", "relocate", "shell", "upkeep",
     ];
     // `import --from` runs an export.
     assert_layered(

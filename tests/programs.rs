@@ -74,15 +74,16 @@ fn limit_memory(file: &Path) {
     }
 }
 
-/// A cluster on which no command answers `UNKNOWN` because the machine is busy. A ring remembers
+/// With these settings no command answers `UNKNOWN` because the machine is busy. A ring remembers
 /// more writes of a key than any script makes.
+fn wait_longer(file: &Path) {
+    let text = fs::read_to_string(file).expect("a file of ours");
+    let text = text.replace("deadline = 5000", "deadline = 30000");
+    fs::write(file, text.replace("recent = 16", "recent = 256")).expect("a file of ours");
+    limit_memory(file);
+}
+
 fn patient(protocol: Protocol) -> Cluster {
-    let wait_longer = |file: &Path| {
-        let text = fs::read_to_string(file).expect("a file of ours");
-        let text = text.replace("deadline = 5000", "deadline = 30000");
-        fs::write(file, text.replace("recent = 16", "recent = 256")).expect("a file of ours");
-        limit_memory(file);
-    };
     Cluster::set_up(Setup { protocol, before_start: Some(wait_longer), ..Setup::default() })
 }
 
@@ -211,6 +212,27 @@ fn programs_of_node_run_and_bullmq_loses_no_job() {
     if has_tool("python3", &["--version"]) {
         loses_no_job("bullmq", packages.path());
     }
+}
+
+/// `CHAINRING_PREVIOUS` names a release to start from. That gives the large key a million elements,
+/// and makes all the kills.
+#[test]
+fn three_frameworks_lose_no_job_while_a_chain_is_added_and_removed() {
+    let packages = python_packages("python/requirements.txt").zip(node_packages());
+    let Some((python, node)) = packages else { return };
+    let previous = std::env::var_os("CHAINRING_PREVIOUS").map(PathBuf::from);
+    let before_start: Option<fn(&Path)> = Some(wait_longer);
+    let mut cluster =
+        Cluster::set_up(Setup { before_start, program: previous.as_deref(), ..Setup::default() });
+    cluster.stop();
+    let mut growing = script("growing.py", python.path());
+    growing.current_dir(node.path()).env("PYTHONDONTWRITEBYTECODE", "1");
+    growing.arg(chainring().get_program()).arg(cluster.file());
+    match previous {
+        Some(program) => growing.arg("--previous").arg(program),
+        None => growing.args(["--elements", "20000", "--step", "3"]),
+    };
+    assert!(growing.status().expect("an interpreter").success());
 }
 
 #[test]

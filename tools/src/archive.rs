@@ -12,6 +12,7 @@
 use crate::export as keys;
 use crate::plural::count;
 use chainring_commands::limits::KEY_BYTES;
+use chainring_commands::shard_map::ShardMap;
 use flate2::Compression;
 use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
@@ -31,7 +32,7 @@ const TAIL: &[u8] = b"\0\x03\0\0\0\0\0\0\0\0\0";
 const DIGEST: usize = 64;
 
 /// The last member begins within so many bytes of the end.
-const LONGEST_END: u64 = 64 << 10;
+const LONGEST_END: u64 = 128 << 10;
 
 const BUFFER: usize = 64 << 10;
 
@@ -50,6 +51,9 @@ pub struct Manifest {
     /// The cluster's chains that `--chain` has left out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<u32>,
+    /// The encoded map of the keys in hex digits, unless a hash alone has placed them.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub placement: String,
 }
 
 /// As of when a backup has a chain.
@@ -61,6 +65,19 @@ pub struct Moment {
 }
 
 impl Manifest {
+    /// Records where the cluster had its keys.
+    pub fn set_map(&mut self, map: &ShardMap) {
+        self.placement = map.encode().iter().map(|byte| format!("{byte:02x}")).collect();
+    }
+
+    /// Returns where the cluster had its keys, if the backup records that.
+    pub fn map(&self) -> Option<ShardMap> {
+        let byte = |digits: &[u8]| u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok();
+        ShardMap::decode(
+            &self.placement.as_bytes().chunks(2).map(byte).collect::<Option<Vec<_>>>()?,
+        )
+    }
+
     /// What the backup holds and as of when, in lines for people.
     pub fn describe(&self) -> String {
         let time = |ms: u64| {

@@ -1,4 +1,4 @@
-// BullMQ's producer and worker for faults.py: `node jobs_bullmq.mjs produce|work`.
+// BullMQ's producer and worker for faults.py and growing.py: `node jobs_bullmq.mjs produce|work`.
 
 import { appendFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -11,7 +11,8 @@ const sentinels = process.env.NODES.split(",").map((node) => {
   return { host, port: Number(port) };
 });
 const timeouts = { sentinelCommandTimeout: 1000, socketTimeout: 4000 };
-const connection = { sentinels, name: "mymaster", ...timeouts };
+const url = process.env.BROKER_URL;
+const connection = url ? { url } : { sentinels, name: "mymaster", ...timeouts };
 const concurrency = Number(process.env.PARALLEL);
 const report = (error) => console.error(error.message);
 

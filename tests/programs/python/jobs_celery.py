@@ -1,4 +1,4 @@
-"""Celery's producer and worker for faults.py: `jobs_celery.py produce|work`."""
+"""Celery's producer and worker for faults.py and growing.py: `jobs_celery.py produce|work`."""
 
 import os
 import sys
@@ -14,7 +14,9 @@ app.conf.task_acks_late = True
 # A job that a worker has reserved and not acknowledged returns to the queue after this time.
 restoring = {"visibility_timeout": 10, "unacked_restore_interval": 1, "unacked_restore_throttle": 1}
 
-if sys.argv[1] == "work" and "WORKER_NODE" in os.environ:
+if "BROKER_URL" in os.environ:
+    app.conf.broker_url = os.environ["BROKER_URL"]
+elif sys.argv[1] == "work" and "WORKER_NODE" in os.environ:
     app.conf.broker_url = f"redis://{os.environ['WORKER_NODE']}"
     app.conf.broker_transport_options = restoring
 else:

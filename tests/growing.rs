@@ -1,0 +1,227 @@
+//! `chainring chains`: chains are added and removed, and keys move between them.
+
+mod cluster_mode;
+
+use crate::any_node::{ask, subscriber, with_long_deadline};
+use crate::batches::client::Client;
+use crate::harness::{Cluster, Protocol, Stop, answer, eventually, run, start_cluster};
+use chainring_commands::move_state::{ChainsStatus, Role};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+
+/// Starts one chain of so many nodes, and adds another.
+pub fn grown(nodes: usize) -> Cluster {
+    let mut cluster = with_long_deadline(Protocol::Chain, &["--nodes", &nodes.to_string()]);
+    cluster.until_newest_level();
+    grow(&mut cluster, nodes);
+    cluster
+}
+
+fn grow(cluster: &mut Cluster, nodes: usize) {
+    let old = cluster.resp.len();
+    cluster.add_chain(nodes);
+    (old..old + nodes).for_each(|node| cluster.restart(node));
+    let early = cluster.operate("chains move --to 2 --all").unwrap_err();
+    assert!(early.contains("restart it first"), "{early}");
+    for node in 0..old {
+        cluster.restart(node);
+        eventually("it serves", || Client::of(cluster, node).ask("PING") == "PONG");
+    }
+    cluster.until_healthy();
+    cluster.until_newest_level();
+}
+
+impl Cluster {
+    /// Moves keys without looking for split commands.
+    pub fn move_keys(&self, to: u32, keys: &str) {
+        self.operate(&format!("chains move --force --to {to} {keys}")).unwrap();
+    }
+
+    /// Returns the number of keys that each chain owns.
+    fn sizes(&self) -> Vec<u64> {
+        let mut sizes = None;
+        eventually("all chains answer", || {
+            sizes = self.chains().chains.iter().map(|it| Some(it.as_ref()?.keys)).collect();
+            sizes.is_some()
+        });
+        sizes.unwrap()
+    }
+
+    fn chains(&self) -> ChainsStatus {
+        serde_json::from_str(&ask(self, 0, "CHAINRING CHAINS")).unwrap()
+    }
+
+    fn until_sending(&self) {
+        eventually("the move has begun", || {
+            let sends = |role: &Role| matches!(role, Role::Sending(_));
+            self.chains().chains.iter().flatten().any(|it| sends(&it.ownership.role))
+        });
+    }
+}
+
+fn fill(cluster: &Cluster, prefix: &str, count: u32) {
+    let mut set = redis::cmd("MSET");
+    (0..count).for_each(|number| _ = set.arg(format!("{prefix}{number}")).arg(number));
+    answer(|| set.exec(&mut cluster.connect(0)));
+}
+
+/// Sends pipelines of `INCR` on a key that moves and one that stays, and checks each reply.
+fn count(mut client: Client, counted: &AtomicU64, stop: &AtomicBool) {
+    while !stop.load(Relaxed) {
+        let next = counted.load(Relaxed) + 1;
+        let expected = format!("{next}; {next}; {}; {}; {0}", next + 1, next + 1);
+        client.is("INCR a:count; INCR b:count; INCR a:count; INCR b:count; GET a:count", &expected);
+        counted.store(next + 1, Relaxed);
+    }
+}
+
+#[test]
+fn keys_go_to_a_new_chain_and_back_while_a_client_counts_and_heads_are_killed() {
+    let mut cluster = with_long_deadline(Protocol::Chain, &["--nodes", "3"]);
+    cluster.until_newest_level();
+    fill(&cluster, "a:", 3000);
+    grow(&mut cluster, 3);
+    assert_eq!(ask(&cluster, 4, "RENAME a:0 b:0; DBSIZE"), "OK; 3000");
+    let (client, counted, stop) =
+        (Client::of(&cluster, 2), AtomicU64::new(0), AtomicBool::default());
+    std::thread::scope(|scope| {
+        let (counter, _stop) = (scope.spawn(|| count(client, &counted, &stop)), Stop(&stop));
+        let goes_on = || {
+            let before = counted.load(Relaxed);
+            eventually("it counts", || counter.is_finished() || counted.load(Relaxed) > before + 2);
+        };
+        goes_on();
+        ask(&cluster, 2, "CHAINRING MOVE 1 2 -1 a: 0 16383 SAFE 1000");
+        cluster.until_sending();
+        [0, 3].into_iter().for_each(|head| cluster.kill(head));
+        goes_on();
+        [0, 3].into_iter().for_each(|head| cluster.restart(head));
+        eventually("the keys have moved", || cluster.sizes() == [2, 3000]);
+        goes_on();
+        assert!(cluster.operate("chains --key a:1").unwrap().starts_with("chain 2,"));
+        assert_eq!(ask(&cluster, 1, "MGET a:7 b:0; DBSIZE"), "[7 0]; 3002");
+        assert!(ask(&cluster, 1, "RENAME a:7 b:7").starts_with("-CROSSSLOT"));
+        cluster.until_healthy();
+        cluster.operate("chains remove 2").unwrap();
+        goes_on();
+    });
+    cluster.add();
+    assert_eq!(ask(&cluster, 1, "RENAME a:7 b:7; DBSIZE"), "OK; 3002");
+    cluster.restart(0);
+    cluster.until_healthy();
+    assert_eq!(ask(&cluster, 0, "GET a:count"), counted.load(Relaxed).to_string());
+}
+
+#[test]
+fn a_move_that_would_split_a_script_is_refused_and_another_is_cancelled() {
+    let cluster = grown(1);
+    fill(&cluster, "a:", 10);
+    for mode in ["--check --watch 2", "--watch 2"] {
+        std::thread::scope(|scope| {
+            let moving =
+                scope.spawn(|| cluster.operate(&format!("chains move --to 2 --prefix a: {mode}")));
+            eventually("it ends", || {
+                ask(&cluster, 1, "EVAL redis.call('INCR','a:1') 1 b");
+                moving.is_finished()
+            });
+            let said = moving.join().unwrap().unwrap_err();
+            assert!(said.contains("CROSSSLOT") && said.contains("a:1"), "{said}");
+        });
+    }
+    std::thread::scope(|scope| {
+        let moving = scope.spawn(|| cluster.operate("chains move --to 2 --prefix a: --watch 600"));
+        eventually("all is copied", || {
+            cluster.operate("chains").unwrap().contains("10 keys copied")
+        });
+        assert_eq!(ask(&cluster, 1, "DBSIZE; KEYS a:5"), "10; [a:5]");
+        assert!(cluster.operate("chains cancel").unwrap().contains("is cancelled"));
+        assert!(moving.join().unwrap().unwrap_err().contains("cancelled"));
+    });
+    assert_eq!(cluster.sizes(), [10, 0]);
+    assert!(cluster.operate("chains remove 1").unwrap_err().contains("chain"));
+}
+
+#[test]
+fn blocked_clients_watches_subscribers_and_functions_outlast_a_move() {
+    let cluster = grown(1);
+    let library = "#!lua~name=l\nredis.register_function('f',function()~return~7~end)";
+    assert_eq!(ask(&cluster, 0, &format!("FUNCTION LOAD {library}")), "l");
+    ask(&cluster, 0, "CONFIG SET notify-keyspace-events K$; SET a:k old");
+    let mut notified = subscriber(&cluster, 0, "subscribe __keyspace@0__:a:k");
+    let mut poppers = [0, 1].map(|node| Client::of(&cluster, node));
+    for (node, popper) in poppers.iter_mut().enumerate() {
+        popper.send(&format!("BLPOP a:jobs{node} 0; PING"));
+        eventually("it blocks", || Client::of(&cluster, node).info("blocked_clients") == 1);
+    }
+    let mut watcher = Client::of(&cluster, 0);
+    watcher.is("WATCH a:k", "OK");
+    cluster.move_keys(2, "--prefix a:");
+    assert_eq!(ask(&cluster, 0, "SET a:k new; FCALL f 1 a:k"), "OK; 7");
+    watcher.is("MULTI; SET a:k late; EXEC; GET a:k", "OK; QUEUED; nil; new");
+    notified.hears("[message __keyspace@0__:a:k set]");
+    for (node, popper) in poppers.iter_mut().enumerate() {
+        ask(&cluster, 1 - node, &format!("RPUSH a:jobs{node} job"));
+        popper.hears(&format!("[a:jobs{node} job]"));
+        popper.hears("PONG");
+    }
+}
+
+#[test]
+fn a_database_moves_with_its_deadlines_and_is_restored_into_its_chain() {
+    let cluster = grown(1);
+    ask(&cluster, 0, "SET k zero; SELECT 1; SET k one EX 1000; RPUSH l a b; SET soon 1 PX 1500");
+    cluster.move_keys(2, "--db 1");
+    eventually("the key expires in its new chain", || cluster.sizes() == [1, 2]);
+    let said = ask(
+        &cluster,
+        0,
+        "GET k; SELECT 1; GET k; LRANGE l 0 -1; EVAL return~redis.call('DBSIZE') 1 k",
+    );
+    assert_eq!(said, "zero; OK; one; [a b]; 2");
+    assert!(ask(&cluster, 0, "SWAPDB 0 1").starts_with("-CROSSSLOT"));
+    let [file, dir] = ["backup", "new"].map(|name| cluster.dir.path().join(name));
+    cluster.operate(&format!("backup {}", file.display())).unwrap();
+    let [file, new] = [&file, &dir].map(|path| path.to_str().unwrap());
+    let restore = ["restore", file, "--dir", new, "--resp-port", "0", "--nodes", "4"];
+    assert!(run(&restore).status.success());
+    let (_restored, addresses, _said) = start_cluster(Protocol::Chain, &dir, 4);
+    let mut connection = crate::harness::connect(addresses[0]);
+    redis::cmd("SELECT").arg(1).exec(&mut connection).unwrap();
+    let left: u32 = answer(|| redis::cmd("TTL").arg("k").query(&mut connection));
+    assert!((1..=1000).contains(&left));
+    let config = dir.join("cluster.toml");
+    let placed = run(&["chains", "--key", "k", "--db", "1", "--config", config.to_str().unwrap()]);
+    assert!(placed.stdout.starts_with(b"chain 2,"), "{placed:?}");
+}
+
+#[test]
+fn a_chain_that_is_added_by_editing_the_file_serves_nothing() {
+    let mut cluster = Cluster::start(1);
+    let node = "[[node]]\nid = 2\nchain = 2\nudp = \"127.0.0.1:1\"\nresp = \"127.0.0.1:1\"\n\
+        replica = 900\ngateway = [901, 902]\nlistener = [903, 904]\n";
+    let widen = |line: &str| match line.split_once(" = ") {
+        Some((key @ "gateway", id)) => format!("{key} = [{id}, 910]\n"),
+        Some((key @ ("listener" | "door"), id)) => format!("{key} = [{id}, 911]\n"),
+        _ => format!("{line}\n"),
+    };
+    cluster.give_file(0, |text| String::from_iter(text.lines().map(widen)) + node);
+    let said = cluster.refused(0);
+    assert!(said.contains("chainring chains add"), "{said}");
+}
+
+#[test]
+fn status_names_chains_whose_functions_differ() {
+    let mut cluster = with_long_deadline(Protocol::Chain, &["--nodes", "2", "--chains", "2"]);
+    cluster.until_newest_level();
+    let load = "FUNCTION LOAD REPLACE #!lua~name=l\nredis.register_function('f',function()~end)";
+    cluster.kill(0);
+    let mut loader = Client::of(&cluster, 1);
+    loader.send(load);
+    eventually("the second chain has it", || {
+        let key = crate::any_node::key_of_chain(1, 2);
+        Client::of(&cluster, 1).ask(&format!("FCALL f 1 {key}")) == "nil"
+    });
+    cluster.restart_all();
+    eventually("status says so", || cluster.words().contains("have different functions"));
+    assert_eq!(ask(&cluster, 1, load), "l");
+    cluster.until_healthy();
+}

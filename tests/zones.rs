@@ -1,0 +1,67 @@
+//! Nodes in zones, of which any one may be lost.
+
+use crate::harness::{Cluster, Protocol, Setup, answer, eventually};
+use redis::Commands;
+
+const KEYS: u32 = 200;
+
+fn six_nodes(protocol: Protocol, options: &[&str]) -> Cluster {
+    let options = &[&["--nodes", "6"], options].concat();
+    let cluster = Cluster::set_up(Setup { protocol, options, ..Setup::default() });
+    cluster.until_newest_level();
+    let mut connection = cluster.connect(0);
+    (0..KEYS).for_each(|key| answer(|| connection.set(key, 0)));
+    cluster
+}
+
+/// Kills the nodes of each zone in turn, and reads and writes every key without them.
+fn lose_each_zone(cluster: &mut Cluster) {
+    for zone in 0..3 {
+        eventually("no zone is needed", || {
+            let said = cluster.words();
+            said.contains("HEALTHY") && !said.contains("without zone")
+        });
+        let nodes = [zone, zone + 3];
+        nodes.iter().for_each(|node| cluster.kill(*node));
+        let mut connection = cluster.connect((zone + 1) % 3);
+        for key in 0..KEYS {
+            assert_eq!(answer(|| connection.get::<_, usize>(key)), zone, "key {key}");
+            answer(|| connection.set::<_, _, ()>(key, zone + 1));
+        }
+        nodes.iter().for_each(|node| cluster.restart(*node));
+    }
+}
+
+#[test]
+fn two_chains_serve_all_keys_without_any_zone() {
+    lose_each_zone(&mut six_nodes(Protocol::Chain, &["--chains", "2", "--zones", "3"]));
+}
+
+#[test]
+fn a_ring_serves_all_keys_without_any_zone() {
+    lose_each_zone(&mut six_nodes(Protocol::Ring, &["--zones", "3"]));
+}
+
+#[test]
+fn a_ring_that_serves_gets_zones() {
+    let mut cluster = six_nodes(Protocol::Ring, &[]);
+    for node in 0..6 {
+        cluster.operate(&format!("move {} --zone z{}", node + 1, node % 3)).unwrap();
+    }
+    eventually("status names a zone", || cluster.words().contains("without zone z0"));
+    for node in 0..3 {
+        cluster.restart(node);
+        eventually("it is back", || cluster.report()["verdict"]["state"] != "down");
+    }
+    lose_each_zone(&mut cluster);
+}
+
+#[test]
+fn status_names_the_zone_that_a_chain_needs() {
+    let cluster = Cluster::made(&["--nodes", "3", "--zones", "2"]);
+    eventually("status names it", || {
+        let said = cluster.words();
+        assert!(!said.contains("without zone zone-2"), "{said}");
+        said.contains("without zone zone-1, chain 1 has no majority")
+    });
+}
