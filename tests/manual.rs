@@ -66,6 +66,7 @@ pages! {
     backups: "docs/operating/backups.md",
     deploy: "docs/operating/deploy.md",
     files: "docs/operating/files.md",
+    growing: "docs/operating/growing.md",
     membership: "docs/operating/membership.md",
     monitoring: "docs/operating/monitoring.md",
     moving: "docs/operating/moving.md",

@@ -56,7 +56,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .also_reads()
         .doc("4.0.0", "index1 index2", "Exchanges the keys of two databases.")
         .differing(
-            "It moves each key, within the limits of one command. It needs a cluster of one chain.",
+            "It moves each key, within the limits of one command. Both must be in one chain.",
         ),
     Spec::new("generic", "wait", 3, "", wait)
         .with(&[Fact::OnRegister, Fact::AwaitsReplicas])

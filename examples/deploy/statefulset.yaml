@@ -11,6 +11,9 @@
 #   kubectl create secret generic chainring --from-file=cluster.toml --from-file=cluster.key
 #   kubectl apply -f statefulset.yaml
 #
+# With three zones, add `--zone a --zone b --zone c` to `plan`, and change `ScheduleAnyway` below
+# to `DoNotSchedule` with `minDomains: 3`. The names need only differ.
+#
 # Clients connect to the service `chainring-clients`, port 6379. Port 9380 has no login: close it
 # with a NetworkPolicy to all but your monitoring. `replicas` has to match the cluster file: scaling
 # alone neither adds nor removes a node.
@@ -75,6 +78,12 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app: chainring }
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app: chainring }
       initContainers:
         # Creates the stores at the first start. They serve once all other pods have answered, so a
         # pod whose volume is lost never serves: it fails here, or when it reaches a surviving pod.
