@@ -217,6 +217,10 @@ pub struct Status {
 pub struct ChainsStatus {
     /// The number of chains that the cluster had when the node started.
     pub gateways: u32,
+    /// How many of those it still has.
+    pub reached: u32,
+    /// Whether cluster mode is in effect at the node.
+    pub is_cluster_mode: bool,
     /// Whether the feature level allows moves. Otherwise no chain is asked.
     pub can_move: bool,
     /// The status of each chain that has answered.

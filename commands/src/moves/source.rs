@@ -1,7 +1,7 @@
 //! The steps of the chain that gives keys away.
 
 use super::notes::{Writer, trim};
-use super::page::{OBJECT_TAGS, SHARED_TAGS};
+use super::page::{self, OBJECT_TAGS, SHARED_TAGS};
 use super::walk::{self, Chain, has_passed};
 use crate::context::Context;
 use crate::error::Result;
@@ -10,7 +10,7 @@ use crate::layout::{MainRow, Object, PLAIN_KEY_BYTES, main_key, object_prefix};
 use crate::move_state::{Counts, Mode, Outcome, Plan, Position, Progress, Role, Walk};
 use crate::rows::{Row, Table};
 
-/// The walk waits while the notes have more bytes than this, and so does the seal.
+/// The walk waits while the notes have more bytes than this.
 const FEW_BYTES: u64 = 64 << 10;
 
 /// A move whose notes have more bytes than this is cancelled.
@@ -87,8 +87,8 @@ pub(super) fn advance(
     Ok(())
 }
 
-/// Gives the keys up. This decides the move, and no timeout undoes it. Waiting until few notes are
-/// left only shortens the time in which the keys have no owner.
+/// Gives the keys up. This decides the move, and no timeout undoes it. Waiting until the rest fits
+/// one page only shortens the time in which the keys have no owner.
 pub(super) fn seal(
     context: &mut Context,
     chain: &mut Chain,
@@ -96,9 +96,9 @@ pub(super) fn seal(
     applied: &Position,
 ) -> Result<()> {
     let Some(plan) = sending(chain, number).filter(Plan::copies) else { return Ok(()) };
+    let is_ready = page::read(context, chain, number, applied)?.is_some_and(|rest| rest.is_last);
     let Chain { ownership, progress } = chain;
     trim(context, progress, applied.note)?;
-    let is_ready = progress.walk.is_done() && progress.note_bytes <= 4 * FEW_BYTES;
     if is_ready && progress.splits == 0 && has_watched(context, &plan, progress) {
         let before = std::mem::replace(&mut ownership.map, plan.after.clone());
         ownership.role = Role::Sealed(plan, before);

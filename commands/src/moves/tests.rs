@@ -267,6 +267,21 @@ fn a_change_behind_the_walk_arrives_and_so_do_the_functions() {
 }
 
 #[test]
+fn a_large_key_that_arrives_before_the_seal_is_copied_while_its_source_serves() {
+    let mut cluster = filled();
+    cluster.order(prefix("a"), 0, Mode::Move);
+    while !matches!(cluster.next[1], Some((_, Step::Seal(..)))) {
+        assert!(cluster.step(0) | cluster.step(1));
+    }
+    cluster.run(0, "RENAME a-long a-renamed");
+    cluster.step(1);
+    assert!(matches!(cluster.statuses()[0].ownership.role, Role::Sending(_)));
+    cluster.settle();
+    assert_eq!(cluster.outcome(0), Some(Outcome::Moved));
+    assert_eq!(cluster.run(0, "LLEN a-renamed").unwrap(), "2000");
+}
+
+#[test]
 fn a_script_that_reaches_into_another_chain_is_undone_whole() {
     let mut cluster = filled();
     cluster.order(prefix("a"), 0, Mode::Move);
