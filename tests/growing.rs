@@ -133,6 +133,8 @@ fn a_move_that_would_split_a_script_is_refused_and_another_is_cancelled() {
             cluster.operate("chains").unwrap().contains("10 keys copied")
         });
         assert_eq!(ask(&cluster, 1, "DBSIZE; KEYS a:5"), "10; [a:5]");
+        let back = cluster.operate("chains move --to 1 --prefix a:").unwrap_err();
+        assert!(back.contains("another move is running"), "{back}");
         assert!(cluster.operate("chains cancel").unwrap().contains("is cancelled"));
         assert!(moving.join().unwrap().unwrap_err().contains("cancelled"));
     });
@@ -224,4 +226,51 @@ fn status_names_chains_whose_functions_differ() {
     eventually("status says so", || cluster.words().contains("have different functions"));
     assert_eq!(ask(&cluster, 1, load), "l");
     cluster.until_healthy();
+}
+
+#[test]
+fn a_chain_that_never_ran_is_removed() {
+    let mut cluster = Cluster::start(1);
+    cluster.until_newest_level();
+    cluster.add_chain(1);
+    cluster.operate("chains remove 2").unwrap();
+    cluster.add();
+    assert_eq!(cluster.resp.len(), 1);
+    cluster.until_healthy();
+}
+
+#[test]
+fn a_node_that_has_missed_a_new_chain_gives_no_count_and_asks_for_a_restart() {
+    let mut cluster = Cluster::start(3);
+    cluster.until_newest_level();
+    fill(&cluster, "a:", 10);
+    for is_second in [false, true] {
+        cluster.give_file(2, |text| text);
+        cluster.kill(2);
+        if is_second {
+            cluster.operate("chains remove 2").unwrap();
+            [0, 1].into_iter().for_each(|node| cluster.restart(node));
+        }
+        cluster.add_chain(1);
+        let id = (4 + usize::from(is_second)).to_string();
+        let mut node = crate::harness::chainring();
+        node.args(["node", "--id", &id, "--config"]).arg(cluster.file());
+        let _node = crate::harness::start(&mut node, &cluster.dir.path().join("log-added"));
+        [0, 1].into_iter().for_each(|node| cluster.restart(node));
+        eventually("they move", || {
+            cluster.operate("chains move --to 2 --prefix a: --force").is_ok()
+        });
+        cluster.restart(2);
+        eventually("it is a problem", || cluster.words().contains("cannot reach the keys"));
+        let mut listener = Client::of(&cluster, 2);
+        eventually("it keeps no subscriber", || {
+            listener.try_ask("SUBSCRIBE c").is_none_or(|said| said.starts_with('-'))
+        });
+        let said = Client::of(&cluster, 2).ask("GET a:1; DBSIZE");
+        assert_eq!(said.matches("-TRYAGAIN").count(), 2, "{said}");
+        assert!(cluster.operate("chains move --to 1 --all").unwrap_err().contains("restart it"));
+        cluster.restart(2);
+        assert_eq!(ask(&cluster, 2, "GET a:1; DBSIZE"), "1; 10");
+        eventually("they return", || cluster.operate("chains move --to 1 --all --force").is_ok());
+    }
 }

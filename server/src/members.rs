@@ -125,7 +125,8 @@ impl Members {
         if (&all.nodes, all.highest_ids) == (&file.nodes, file.highest_ids) {
             return Ok(text.to_string());
         }
-        let mut text = text.to_string();
+        // The highest ids come first: they make a chain valid that lacks some of its first members.
+        let mut text = self.with_highest_ids(text, file.highest_ids)?;
         for node in all.nodes.iter().filter(|node| file.node(node.id).is_none()) {
             // Use a placeholder, since a node that is removed below may still have these addresses.
             let nowhere = format!("node-{}.invalid:1", node.id).parse::<Address>()?;
@@ -152,7 +153,7 @@ impl Members {
         Ok(text)
     }
 
-    /// Writes addresses, stores and the highest ids into a text, where it says otherwise.
+    /// Writes addresses and stores into a text, where it says otherwise.
     fn edit(&self, text: &str) -> Result<String, String> {
         let file = Self::of_file(text)?;
         let mut document: DocumentMut = text.parse().map_err(said)?;
@@ -170,8 +171,14 @@ impl Members {
                 table.insert("store", value(store));
             }
         }
-        let GivenOut { node, actor } = highest(file.highest_ids, self.highest_ids);
-        if (GivenOut { node, actor }) != file.highest_ids {
+        Ok(document.to_string())
+    }
+
+    /// Writes the highest ids into a text, if they are higher than those that it has `recorded`.
+    fn with_highest_ids(&self, text: &str, recorded: GivenOut) -> Result<String, String> {
+        let mut document: DocumentMut = text.parse().map_err(said)?;
+        let GivenOut { node, actor } = highest(recorded, self.highest_ids);
+        if (GivenOut { node, actor }) != recorded {
             let ids = [("node", node), ("actor", actor)];
             let table: Table = ids.into_iter().map(|(key, id)| (key, i64::from(id))).collect();
             let is_plain = document.contains_key("highest-ids");

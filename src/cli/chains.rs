@@ -14,6 +14,10 @@ use crate::cli::me;
 use chainring::config::{Cluster, Protocol};
 use clap::{Args, Subcommand};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+/// How long nodes that have just started get to raise their feature level.
+const RAISING: Duration = Duration::from_secs(5);
 
 /// What to do with the chains.
 #[derive(Args, Debug)]
@@ -33,7 +37,8 @@ enum Command {
     Add(Connecting<AddArgs>),
     /// Move keys to a chain while clients use them.
     ///
-    /// The move goes on if this command is interrupted or a node fails. Run it again to watch it.
+    /// The move goes on if a node fails. If this command is interrupted, run it again: the nodes
+    /// finish only the part that is under way, from one chain.
     Move(Connecting<moving::MoveArgs>),
     /// Cancel the running move. The keys stay where they were.
     Cancel(Connecting<Where>),
@@ -108,8 +113,14 @@ fn add(args: &AddArgs) -> Result<(), String> {
 
 /// Refuses a new chain while a running node could not take it.
 fn check_running(cluster: &Cluster) -> Result<(), String> {
+    let began = Instant::now();
     for node in cluster.nodes.iter().filter(|_| cluster.protocol == Protocol::Chain) {
-        let why = match chains::status_at(cluster, node) {
+        let mut status = chains::status_at(cluster, node);
+        while status.as_ref().is_ok_and(|it| !it.can_move) && began.elapsed() < RAISING {
+            std::thread::sleep(RAISING / 50);
+            status = chains::status_at(cluster, node);
+        }
+        let why = match status {
             Ok(status) if !status.can_move => {
                 "the cluster is below feature level 3: upgrade and start all nodes".to_string()
             }

@@ -5,7 +5,7 @@ use crate::cli::common::members::{Change, fetch, spread};
 use crate::cli::common::newcomer::{Added, Listen, Newcomer};
 use crate::cli::leave::belong;
 use chainring::address::Address;
-use chainring::config::NodeConfig;
+use chainring::config::{NodeConfig, Protocol};
 use clap::Args;
 use std::process::ExitCode;
 
@@ -73,6 +73,9 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
     say!("node {} is in {}, to join {}", node.id, file.display(), cluster.name_of(node.chain));
     say!("{}", spread(told));
     say!("Start it: {} node --config {} --id {}", crate::cli::me(), file.display(), node.id);
+    if args.zone.is_some() && cluster.protocol == Protocol::Ring {
+        say!("First restart the coordinators, one at a time, so that they learn its zone.");
+    }
     say!("To undo this: {} forget {} --config {}", crate::cli::me(), node.id, file.display());
     Ok(ExitCode::SUCCESS)
 }

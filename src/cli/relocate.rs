@@ -1,6 +1,7 @@
 //! `chainring move`: gives a node other addresses or a zone, in the file and in all running nodes.
 
 use crate::cli::common::Where;
+use crate::cli::common::chains::allow_zone;
 use crate::cli::common::file::explain;
 use crate::cli::common::members::{Change, spread};
 use crate::cli::common::newcomer::Listen;
@@ -39,6 +40,7 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     let (file, id) = (&args.cluster.file(), args.id);
     check(args).map_err(|why| format!("node {id} stays: {why}"))?;
     let change = Change::begin(file)?;
+    args.zone.iter().try_for_each(|_| allow_zone(&change.cluster))?;
     let node = change.cluster.node(id).map_err(|error| error.to_string())?;
     let old = Tuning::parse(&change.text).map_err(|error| explain(&error, file))?.addresses(node);
     let mut new = old.clone();

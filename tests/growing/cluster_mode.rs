@@ -3,7 +3,7 @@
 use super::{fill, grown};
 use crate::any_node::{ask, with_long_deadline};
 use crate::batches::client::Client;
-use crate::harness::{Cluster, Protocol, answer, eventually};
+use crate::harness::{Cluster, Protocol, answer, eventually, run};
 use redis::{Value, from_redis_value_ref};
 
 /// Returns each range of slots that a node tells of, and the place of its master in the file.
@@ -21,7 +21,7 @@ fn ranges(cluster: &Cluster, node: usize) -> Vec<(u16, u16, usize)> {
 #[test]
 fn each_chain_has_its_slots_and_counts_only_its_keys() {
     let options = ["--nodes", "2", "--chains", "2", "--cluster-mode"];
-    let cluster = with_long_deadline(Protocol::Chain, &options);
+    let mut cluster = with_long_deadline(Protocol::Chain, &options);
     cluster.until_newest_level();
     let halves = [(0, 8191, 0), (8192, 16383, 1)];
     eventually("both name both", || (0..2).all(|node| ranges(&cluster, node) == halves));
@@ -38,6 +38,11 @@ fn each_chain_has_its_slots_and_counts_only_its_keys() {
     (0..100).for_each(|it| Client::of(&cluster, 0).is(&format!("GET k{it}"), &it.to_string()));
     let export = cluster.operate("export -").unwrap();
     assert!((0..100).all(|it| export.contains(&format!("\nk{it}\r"))), "{export}");
+    cluster.restart_with(0, |text| text.replace("deadline = 60000", "deadline = 1000"));
+    cluster.kill(1);
+    eventually("the first has all slots", || ranges(&cluster, 0).iter().all(|it| it.2 == 0));
+    let said = Client::of(&cluster, 0).ask("CLUSTER INFO; DBSIZE");
+    assert!(said.contains("cluster_state:fail") && said.contains("; -TRYAGAIN"), "{said}");
 }
 
 #[test]
@@ -54,4 +59,12 @@ fn the_setting_is_refused_until_each_slot_has_one_owner() {
     cluster.move_keys(2, "--slots 8192-16383");
     eventually("it is on", || ranges(&cluster, 0) == [(0, 8191, 0), (8192, 16383, 1)]);
     cluster.until_healthy();
+    let [file, dir] = ["backup", "new"].map(|name| cluster.dir.path().join(name));
+    cluster.operate(&format!("backup {}", file.display())).unwrap();
+    let [from, to] = [&file, &dir].map(|path| path.to_str().unwrap());
+    assert!(
+        run(&["restore", from, "--dir", to, "--resp-port", "0", "--nodes", "2"]).status.success()
+    );
+    let text = std::fs::read_to_string(dir.join("cluster.toml")).unwrap();
+    assert!(text.contains("\ncluster-mode = true\n"), "{text}");
 }

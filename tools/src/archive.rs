@@ -54,6 +54,9 @@ pub struct Manifest {
     /// The encoded map of the keys in hex digits, unless a hash alone has placed them.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub placement: String,
+    /// Whether the cluster was in cluster mode.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cluster_mode: bool,
 }
 
 /// As of when a backup has a chain.

@@ -11,11 +11,10 @@ import os
 import statistics
 import subprocess
 import tempfile
+import tomllib
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-
-import tomllib
 
 # A node's process and its port for clients.
 Node = tuple[int, str]

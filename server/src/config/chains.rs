@@ -30,6 +30,18 @@ impl Cluster {
         node.actors().chain(added.flat_map(<[Id; 2]>::from))
     }
 
+    pub(crate) fn newest_replica(&self, chain: u32) -> u32 {
+        self.nodes_of(chain).map(|node| node.replica).max().unwrap_or(0)
+    }
+
+    /// Returns whether the chain that had this replica is gone. Another one with its number began
+    /// with newer replicas.
+    pub(crate) fn has_removed_chain(&self, chain: u32, replica: u32) -> bool {
+        let mut nodes = self.nodes_of(chain).peekable();
+        self.has_forgotten_replica(Id::from(replica as usize))
+            && (nodes.peek().is_none() || nodes.any(|node| !node.joins && node.replica > replica))
+    }
+
     /// Returns the text of a cluster file with one more chain, which has no keys. Its nodes have
     /// these addresses, in the order of the chain. The first `coordinators` of them decide its
     /// views. `base` and `gap` are as for [`newcomer`](Self::newcomer).
@@ -113,6 +125,17 @@ mod tests {
         assert!(Cluster::remove_chain(&text, 1).unwrap_err().contains("was created with"));
         let last = Cluster::parse(&Cluster::remove_chain(&text, 2).unwrap()).unwrap();
         assert_eq!((after.changes(&last).unwrap().forgotten.len(), last.nodes), (3, before.nodes));
+    }
+
+    #[test]
+    fn an_old_file_learns_of_a_chain_that_has_lost_a_first_member() {
+        let old = &format!("min-copies = 1\n{ONE}");
+        let text = grown(old, [7002, 7003, 7004]);
+        let newest = Cluster::forget(&text, 4).unwrap();
+        let mut members = Members::of_file(&newest).unwrap();
+        members.forget(Cluster::parse(&text).unwrap().node(4).unwrap());
+        let learned = Cluster::parse(&members.apply(old).unwrap()).unwrap();
+        assert_eq!(learned.nodes, Cluster::parse(&newest).unwrap().nodes);
     }
 
     #[test]

@@ -36,6 +36,8 @@ pub(crate) struct Membership {
     pub tuning: Tuning,
     /// This node's memory. Its default depends on the nodes that were listed at the start.
     pub memory: Memory,
+    /// The newest replica of each chain at the start.
+    chains: Vec<u32>,
     announced: Addresses,
     dir: PathBuf,
     pub roster: Roster,
@@ -120,6 +122,7 @@ impl Membership {
             own,
             memory: tuning.limits.unwrap_or_default().memory_of(&cluster, node.id),
             tuning,
+            chains: cluster.chains().map(|chain| cluster.newest_replica(chain)).collect(),
             announced,
             dir,
             roster: Arc::new(RwLock::new(cluster.clone())),
@@ -148,6 +151,15 @@ impl Membership {
     /// Returns the cluster configuration with the currently known nodes.
     pub fn cluster(&self) -> Cluster {
         self.roster.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Counts the chains that the node has gateways to: those of its start that are still there.
+    pub fn reached_chains(&self) -> usize {
+        let cluster = self.roster.read().unwrap_or_else(PoisonError::into_inner);
+        let is_there = |(replica, chain): &(&u32, u32)| {
+            *chain <= cluster.first_chains() || !cluster.has_removed_chain(*chain, **replica)
+        };
+        self.chains.iter().zip(1..).take_while(is_there).count()
     }
 
     /// Returns the addresses that a node announces.

@@ -27,6 +27,7 @@ use chainring_commands::limits::VALUE_BYTES;
 use chainring_commands::shard_map::ShardMap;
 use chainring_commands::{Reply, Spec};
 use futures_util::future::BoxFuture;
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::sync::Arc;
 
@@ -309,11 +310,30 @@ impl<'a> Call<'a> {
 
     /// Returns the chains that a command without keys concerns.
     pub(super) fn scope(&self) -> Scope {
-        if self.settings.covers_all_chains {
+        // Libraries are told that another shard has the slots of a chain that is down. Its keys
+        // must not go missing from their sums, so the command asks that chain too, and fails.
+        if self.settings.covers_all_chains || self.lacks_a_shard() {
             Scope::Cluster
         } else {
             Scope::usual(&self.shared.mode)
         }
+    }
+
+    /// Lists the nodes that are dead, or cannot reach most of their chain.
+    pub(super) fn unusable_nodes(&self) -> BTreeSet<u32> {
+        let mut nodes = self.service.gone();
+        nodes.extend(self.shared.mode.chains().iter().flat_map(|it| it.node().out_of_contact()));
+        nodes
+    }
+
+    /// Returns whether cluster mode is in effect, and a chain with slots has no usable node.
+    pub(super) fn lacks_a_shard(&self) -> bool {
+        let Some(executor) = self.shared.mode.chains() else { return false };
+        executor.slot_ranges().is_some_and(|ranges| {
+            let (mut nodes, unusable) = (executor.node().nodes(), self.unusable_nodes());
+            nodes.retain(|node, _| !unusable.contains(node));
+            ranges.iter().any(|range| nodes.values().all(|chain| *chain != range.2 as usize))
+        })
     }
 
     /// Looks the command up in the table, and checks its arity and the client's rights.

@@ -83,13 +83,26 @@ impl Events {
         }
     }
 
+    /// Counts the chains that this node has a gateway to, and that have not been removed since.
+    pub(super) fn chains_in_use(&self) -> usize {
+        self.relay.get().map_or(1, |relay| relay.chains.load(Relaxed))
+    }
+
+    /// Returns whether keys are in a chain that was added while this node was down.
+    pub(super) fn lacks_a_chain(&self) -> bool {
+        let is_lacked = |chain: &u32| *chain as usize >= self.chains_in_use();
+        self.maps.number() > 0 && self.maps.newest().active().iter().any(is_lacked)
+    }
+
     /// Disconnects all subscribers and trackers if the local replica has skipped log entries or is
-    /// not a chain member. Resets those that have had no news of a chain for too long.
+    /// not a chain member, or if the node lacks a chain. Resets those that have had no news of a
+    /// chain for too long.
     /// `is_alone` says that the cluster has no other node.
     pub(crate) fn poll(&self, member: Option<Member>, is_alone: bool) {
         let now = BootClock.now();
         let elapsed = now.saturating_sub(lock(&self.polled).replace(now).unwrap_or(now));
         self.relay.get().inspect(|relay| relay.poll(member));
+        let member = member.filter(|_| !self.lacks_a_chain());
         self.trackers.poll(member, elapsed, is_alone);
         self.subscribers.poll(member);
         for Feed { chain, audience, reader, .. } in self.feeds_in_use() {
@@ -113,7 +126,7 @@ impl Events {
 
     /// Returns the same without those of chains that have been removed since the node started.
     pub(super) fn feeds_in_use(&self) -> impl Iterator<Item = &Feed> {
-        let count = self.relay.get().map_or(0, |relay| relay.chains.load(Relaxed));
+        let count = self.chains_in_use();
         self.feeds().iter().filter(move |feed| feed.chain < count)
     }
 

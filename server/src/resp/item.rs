@@ -149,7 +149,7 @@ pub(super) fn chain_of(
         Destination::Apart => return Err(CROSS_SLOT),
         Destination::NeedsOneChain => return Err(SEVERAL_CHAINS),
     };
-    if chain < executor.node().count() { Ok(chain) } else { Err(NO_GATEWAY) }
+    if chain < executor.events().chains_in_use() { Ok(chain) } else { Err(NO_GATEWAY) }
 }
 
 impl Item {

@@ -76,6 +76,15 @@ pub fn run(args: &MoveArgs) -> Result<(), String> {
     let watch = Duration::from_secs(args.watch.unwrap_or(usual).min(86_400).into());
     check_gateways(&cluster, args.to)?;
     let (_, status) = chains::status(&cluster).map_err(Refusal::why)?;
+    let mut open = status.chains.iter().flatten().filter_map(|it| it.orders.open.as_ref());
+    if let Some(plan) = open.find(|plan| (&plan.keys, plan.target) != (&keys, target)) {
+        return Err(format!(
+            "another move is running, of {} to chain {}: wait for it, or run `chainring chains \
+             cancel`",
+            plan.keys,
+            plan.target + 1
+        ));
+    }
     let mut sources = status.map.owners(&keys);
     sources.remove(&target);
     if sources.is_empty() {
@@ -90,8 +99,14 @@ pub fn run(args: &MoveArgs) -> Result<(), String> {
              MSET and the order of a pipeline hold only within each chain, and a backup is of one \
              moment only for each chain."
         );
+        return settle(&cluster);
     }
-    settle(&cluster)
+    settle(&cluster)?;
+    let (_, status) = chains::status(&cluster).map_err(Refusal::why)?;
+    match status.map.owners(&keys).into_iter().find(|owner| *owner != target) {
+        Some(owner) => Err(format!("another move has taken some keys to chain {}", owner + 1)),
+        None => Ok(()),
+    }
 }
 
 /// Runs one move, and says how it went.
@@ -120,7 +135,7 @@ pub(super) fn check_gateways(cluster: &Cluster, target: u32) -> Result<(), Strin
     }
     for node in &cluster.nodes {
         let why = match chains::status_at(cluster, node) {
-            Ok(status) if status.gateways < count => {
+            Ok(status) if status.reached < count => {
                 format!("it has not been restarted since chain {count} was added: restart it first")
             }
             Ok(_) | Err(Refusal::Silent(_)) => continue,

@@ -6,7 +6,7 @@ use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::members::{Change, spread};
 use crate::cli::common::moves::{Move, settle};
 use chainring::config::Cluster;
-use chainring_commands::move_state::Mode;
+use chainring_commands::move_state::{ChainsStatus, Mode, Status};
 use chainring_commands::shard_map::Selection;
 use clap::Args;
 use std::time::Duration;
@@ -43,14 +43,27 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
         let (keys, mode, watch) = (Selection::ALL, Mode::Force, Duration::ZERO);
         carry_out(cluster, &Move { keys, source: chain - 1, target: to - 1, mode, watch })?;
     }
-    settle(cluster)?;
-    let (node, _) = chains::status(cluster).map_err(Refusal::why)?;
-    let closed = chains::ask::<()>(cluster, node, command("CLOSECHAIN").arg(chain));
-    closed.map_err(|refusal| format!("chain {chain} stays: {}", refusal.why()))?;
-    std::thread::sleep(DRAINING);
+    if !is_down_and_empty(&status, chain - 1) {
+        settle(cluster)?;
+        let (node, _) = chains::status(cluster).map_err(Refusal::why)?;
+        let closed = chains::ask::<()>(cluster, node, command("CLOSECHAIN").arg(chain));
+        closed.map_err(|refusal| format!("chain {chain} stays: {}", refusal.why()))?;
+        std::thread::sleep(DRAINING);
+    }
     let told = change.commit_unchecked(&text)?;
     let nodes = Vec::from_iter(cluster.nodes_of(*chain).map(|node| node.id.to_string()));
     say!("Chain {chain} is removed from {}.\n{}", file.display(), spread(told));
     say!("Its nodes ({}) stop, and their directories can be deleted.", nodes.join(", "));
     Ok(())
+}
+
+/// Returns whether the last chain does not answer, and all others agree that it has no keys and is
+/// getting none. A move to it cannot be ordered while it is down.
+fn is_down_and_empty(status: &ChainsStatus, last: u32) -> bool {
+    let of = |chain: u32| status.chains.get(chain as usize)?.as_ref();
+    let agrees = |it: &Status| {
+        it.orders.open.is_none() && it.ownership.plan().is_none() && it.ownership.map == status.map
+    };
+    let has_keys = status.map.active().contains(&last);
+    of(last).is_none() && !has_keys && (0..last).all(|chain| of(chain).is_some_and(agrees))
 }

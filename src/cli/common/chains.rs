@@ -1,6 +1,6 @@
 //! Asks a cluster's nodes which keys its chains have.
 
-use super::failure::Failure;
+use super::failure::{Cause, Failure};
 use super::way;
 use chainring::config::{Cluster, NodeConfig, Tuning};
 use chainring_commands::move_state::ChainsStatus;
@@ -52,7 +52,12 @@ pub fn ask<T: FromRedisValue>(
             let why = "this needs a user with the `admin` permission and no key patterns";
             Refusal::Error(code.into(), why.into())
         }
-        _ => silent(Failure::of(cluster, node, &error)),
+        _ => match Failure::of(cluster, node, &error) {
+            failure if failure.cause == Cause::Password => {
+                Refusal::Error("NOAUTH".into(), format!("node {}: {}", node.id, failure.why))
+            }
+            failure => silent(failure),
+        },
     };
     let connected = way::connect(cluster, node, PATIENCE).map_err(Refusal::Silent)?;
     let mut connection = connected.map_err(refusal)?;
@@ -97,4 +102,12 @@ pub fn map(cluster: &Cluster, tuning: &Tuning) -> ShardMap {
         let hashing = tuning.hashing().filter(|_| chains > 1).unwrap_or(Hashing::Key);
         ShardMap::new(Base { chains, hashing })
     })
+}
+
+/// Refuses a zone while a node of an earlier release runs. It could not read the list of nodes.
+pub fn allow_zone(cluster: &Cluster) -> Result<(), String> {
+    match cluster.nodes.iter().find(|it| matches!(status_at(cluster, it), Err(Refusal::Old))) {
+        Some(node) => Err(format!("node {} knows no zones: upgrade all nodes first", node.id)),
+        None => Ok(()),
+    }
 }

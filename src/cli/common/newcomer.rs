@@ -88,6 +88,7 @@ impl Newcomer {
     ) -> Result<Added, String> {
         let (base, wrong) = (base_of(file), |error| explain(&error, file));
         let cluster = Cluster::parse(text).map_err(wrong)?;
+        self.zone.iter().try_for_each(|_| super::chains::allow_zone(&cluster))?;
         let mut addresses = self.addresses(&cluster, &Tuning::parse(text).map_err(wrong)?)?;
         let mut node = match self.take_leftovers(&cluster, base)? {
             Some((node, earlier)) => {

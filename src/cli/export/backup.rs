@@ -9,7 +9,7 @@ use crate::cli::common::{Where, failure, login, output, way};
 use chainring::config::{Cluster, NodeConfig, Protocol};
 use chainring::files::Access;
 use chainring_client::Connection;
-use chainring_commands::move_state::{Role, Status};
+use chainring_commands::move_state::{ChainsStatus, Role, Status};
 use chainring_commands::shard_map::ShardMap;
 use chainring_tools::snapshot::{copy, request};
 use clap::Args;
@@ -61,7 +61,9 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
         request().exec(&mut connection).map_err(|error| explain(&error))?;
         export.databases(&mut connection, None).map_err(|it| it.explain(explain))?;
     } else {
-        let map = settled_map(&cluster, &left_out)?;
+        let status = settled(&cluster, &left_out)?;
+        manifest.cluster_mode = status.as_ref().is_some_and(|it| it.is_cluster_mode);
+        let map = status.map(|it| it.map);
         let is_plain = |it: &ShardMap| {
             it.base().placement().is_some() && it.active().len() == cluster.chains().count()
         };
@@ -76,7 +78,7 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
             let (mut connection, index) =
                 begin(&cluster, chain, &nodes).map_err(|why| why + advice)?;
             manifest.chains.push(Moment { chain, index, at: time() });
-            if map.is_some() && settled_map(&cluster, &left_out)? != map {
+            if map.is_some() && settled(&cluster, &left_out)?.map(|it| it.map) != map {
                 return Err(MOVED.to_string());
             }
             if Some(chain) == cluster.chains().next() {
@@ -93,8 +95,8 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the map of a cluster whose keys can move, at a time when each key is in a chain.
-fn settled_map(cluster: &Cluster, left_out: &[u32]) -> Result<Option<ShardMap>, String> {
+/// Returns the status of a cluster whose keys can move, at a time when each key is in a chain.
+fn settled(cluster: &Cluster, left_out: &[u32]) -> Result<Option<ChainsStatus>, String> {
     let began = Instant::now();
     while cluster.chains().count() > 1 {
         let status = match chains::status(cluster) {
@@ -111,7 +113,7 @@ fn settled_map(cluster: &Cluster, left_out: &[u32]) -> Result<Option<ShardMap>, 
         let is_moving = status.chains.iter().flatten().any(|it| it.ownership.plan().is_some());
         let may_be_sealed = is_unknown && is_moving;
         if !may_be_sealed && !status.chains.iter().flatten().any(is_sealed) {
-            return Ok(Some(status.map));
+            return Ok(Some(status));
         }
         if began.elapsed() > RETRYING {
             return Err(MOVED.to_string());

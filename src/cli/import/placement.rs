@@ -18,10 +18,22 @@ pub fn add_chains(dir: &Path, count: u32) -> Result<Cluster, String> {
     while (cluster.chains().count() as u32) < count {
         text = add_chain(file, &text, on_this_machine(&cluster, vec![None; 3])?, 3, true)?;
         cluster = parse(&text, file)?;
-        let written = config::write(file, &text);
-        written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+        write(file, &text)?;
     }
     Ok(cluster)
+}
+
+/// Sets or removes `cluster-mode` in the file of the new cluster in `dir`.
+pub fn set_cluster_mode(dir: &Path, is_on: bool) -> Result<(), String> {
+    const LINE: &str = "cluster-mode = true\n";
+    let file = &dir.join(CLUSTER_FILE);
+    let text = read_text(file)?.0.replace(LINE, "");
+    let line = if is_on { LINE } else { "" };
+    write(file, &text.replacen("\nprotocol = ", &format!("\n{line}protocol = "), 1))
+}
+
+fn write(file: &Path, text: &str) -> Result<(), String> {
+    config::write(file, text).map_err(|error| format!("cannot write {}: {error}", file.display()))
 }
 
 /// Repeats the moves that have led to `map`, or says why the cluster cannot have that placement.

@@ -80,21 +80,28 @@ pub fn run(args: &RestoreArgs) -> Result<ExitCode, String> {
     // Chains that were added later are added again, so that they can also be removed again.
     let first = base.filter(|_| args.nodes.is_none()).map_or(chains, |it| it.chains.min(chains));
     let (nodes, resp_port) = (args.nodes.or(Some(3 * first)), args.resp_port);
-    let cluster_mode = base.is_some_and(|base| base.hashing == Hashing::Slot);
-    let plan =
-        Plan { protocol, nodes, chains: Some(first), resp_port, cluster_mode, ..Plan::default() };
-    create(&args.dir, (&plan, chains), archive)?;
+    let by_slots = base.is_some_and(|base| base.hashing == Hashing::Slot);
+    let plan = Plan { protocol, nodes, chains: Some(first), resp_port, ..Plan::default() };
+    let keeps_mode = archive.manifest.cluster_mode && (by_slots || chains == had);
+    create(&args.dir, (&Plan { cluster_mode: by_slots, ..plan }, chains), keeps_mode, archive)?;
     say!("Restored {description}");
     say!("Start it with `{} cluster {} --dir {}`.", me(), protocol.name(), args.dir.display());
     Ok(ExitCode::SUCCESS)
 }
 
 fn nothing(why: String) -> String {
-    format!("nothing was restored: {why}")
+    const NOTHING: &str = "nothing was restored: ";
+    format!("{NOTHING}{}", why.strip_prefix(NOTHING).unwrap_or(&why))
 }
 
 /// Makes a cluster on this machine, runs it until it has all keys, and moves it to `dir`.
-fn create(dir: &Path, (plan, chains): (&Plan, u32), archive: Archive) -> Result<(), String> {
+/// Cluster mode starts only then, since it would refuse some of the backup's moves.
+fn create(
+    dir: &Path,
+    (plan, chains): (&Plan, u32),
+    cluster_mode: bool,
+    archive: Archive,
+) -> Result<(), String> {
     let failed = |error: io::Error| nothing(format!("cannot create {}: {error}", dir.display()));
     if !Staging::make_room(dir).map_err(failed)? {
         return Err(nothing(format!("{} is not empty: choose another --dir", dir.display())));
@@ -105,7 +112,8 @@ fn create(dir: &Path, (plan, chains): (&Plan, u32), archive: Archive) -> Result<
     let built = staging.cluster();
     let cluster = draft
         .settle(&built)
-        .and_then(|_| placement::add_chains(&built, chains))
+        .and_then(|_| placement::set_cluster_mode(&built, false))
+        .and_then(|()| placement::add_chains(&built, chains))
         .map_err(nothing)?;
     let mut processes = Processes::new(&built, How::default());
     // The new cluster has no users, whichever the environment names for the old one.
@@ -117,6 +125,7 @@ fn create(dir: &Path, (plan, chains): (&Plan, u32), archive: Archive) -> Result<
     if !has_stopped {
         return Err(nothing("a node of the new cluster has failed".to_string()));
     }
+    placement::set_cluster_mode(&built, cluster_mode).map_err(nothing)?;
     staging.finish().map_err(failed)
 }
 

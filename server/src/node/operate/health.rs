@@ -37,7 +37,7 @@ impl<P: Operate> Context<P> {
         health.problems.extend(problems);
         health.warnings.extend(warnings);
         let chains = self.with_roster(|cluster| cluster.chains().count());
-        if chains > self.clients.len() {
+        if chains > self.members.reached_chains() {
             health
                 .warnings
                 .push(format!("it has to be restarted before it can reach chain {chains}"));

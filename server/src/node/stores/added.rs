@@ -10,7 +10,6 @@ use crate::config::Cluster;
 use crate::node::protocol::Protocol;
 use chainring_runtime::disk::DiskError;
 use chainring_runtime::store::{DATA, Identity, LmdbOptions, whose};
-use stateright::actor::Id;
 use std::fs::{self, File};
 use std::path::Path;
 
@@ -21,8 +20,7 @@ const RETIRED: &str = "retired-";
 
 /// Returns the label of a new store.
 pub(super) fn label(kind: &str, cluster: &Cluster, chain: u32) -> String {
-    let newest = cluster.nodes_of(chain).map(|node| node.replica).max().unwrap_or(0);
-    format!("{kind}{BESIDE}{newest}")
+    format!("{kind}{BESIDE}{}", cluster.newest_replica(chain))
 }
 
 /// Returns the label of the store at `path` if it is of this kind, and otherwise the kind.
@@ -47,7 +45,7 @@ pub(super) fn retire<P: Protocol>(
         let Some(chain) = chain.filter(|chain| *chain > cluster.first_chains()) else { continue };
         let (_, label) = whose(&path)?;
         let replica = label.split_once(BESIDE).and_then(|(_, replica)| replica.parse().ok());
-        if replica.is_some_and(|replica| is_removed(cluster, chain, replica)) {
+        if replica.is_some_and(|replica| cluster.has_removed_chain(chain, replica)) {
             let options = LmdbOptions::default();
             let store = DiskOf::<P>::open(&path, cluster.cluster, &label, options)?.identity();
             let renamed = fs::rename(&path, dir.join(format!("{RETIRED}{:032x}", store.0)));
@@ -62,12 +60,4 @@ pub(super) fn retire<P: Protocol>(
 /// Returns the identity of the retired store whose directory has this name.
 pub(super) fn identity_in(name: &str) -> Option<Identity> {
     u128::from_str_radix(name.strip_prefix(RETIRED)?, 16).ok().map(Identity)
-}
-
-/// Returns whether the chain that had this replica is gone. Another one with its number began with
-/// newer replicas.
-fn is_removed(cluster: &Cluster, chain: u32, replica: u32) -> bool {
-    let mut nodes = cluster.nodes_of(chain).peekable();
-    cluster.has_forgotten_replica(Id::from(replica as usize))
-        && (nodes.peek().is_none() || nodes.any(|node| !node.joins && node.replica > replica))
 }

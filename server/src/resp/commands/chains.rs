@@ -28,6 +28,8 @@ pub(super) const CHAINS: Command = Command {
         Action::exclusive(|_, _| async move {
             let status = ChainsStatus {
                 gateways: executor.node().count() as u32,
+                reached: executor.chains_in_use(),
+                is_cluster_mode: executor.slot_ranges().is_some(),
                 can_move: executor.level().moves_keys(),
                 chains: executor.statuses(0).await,
                 map: (*executor.map()).clone(),

@@ -124,7 +124,8 @@ struct Nodes {
     shards: Vec<Shard>,
     /// The number of the map of the keys.
     epoch: u32,
-    is_cut_off: bool,
+    /// Whether this node is cut off, or some slots have no chain that serves.
+    has_failed: bool,
 }
 
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -137,8 +138,7 @@ struct Shard {
 
 impl Nodes {
     fn of(call: &Call<'_>) -> Self {
-        let (executor, mut gone) = (call.shared.mode.chains(), call.service.gone());
-        gone.extend(executor.iter().flat_map(|it| it.node().out_of_contact()));
+        let (executor, gone) = (call.shared.mode.chains(), call.unusable_nodes());
         let (own, is_cut_off, mut live) = (own(call), call.service.is_cut_off(), others(call));
         // The others do not list this node.
         let mut chains = executor.map(|it| it.node().nodes()).unwrap_or_default();
@@ -154,7 +154,7 @@ impl Nodes {
             None => vec![single(live)],
         };
         let epoch = executor.map_or(0, |it| it.events().maps.number());
-        Nodes { own, shards, epoch, is_cut_off }
+        Nodes { own, shards, epoch, has_failed: is_cut_off || call.lacks_a_shard() }
     }
 
     /// Builds the reply to `CLUSTER SLOTS`.
@@ -217,7 +217,7 @@ impl Nodes {
 
     /// Builds the reply to `CLUSTER INFO`.
     fn info(&self) -> String {
-        let (state, failed) = if self.is_cut_off { ("fail", SLOT_COUNT) } else { ("ok", 0) };
+        let (state, failed) = if self.has_failed { ("fail", SLOT_COUNT) } else { ("ok", 0) };
         let nodes: usize = self.shards.iter().map(|shard| shard.nodes.len()).sum();
         let size = self.shards.iter().filter(|shard| !shard.slots.is_empty()).count();
         let lines = [
@@ -309,7 +309,7 @@ mod tests {
         let chains = BTreeMap::from([(2, 0), (3, 0), (4, 1)]);
         let ranges = [(0, 9, 1), (10, 10, 2), (11, 16383, 0)];
         let shards = by_chain(&ranges, &chains, &live(&[2, 3, 4]).into_iter().collect());
-        let nodes = Nodes { own: address("10.0.0.3:6379"), shards, epoch: 7, is_cut_off: false };
+        let nodes = Nodes { own: address("10.0.0.3:6379"), shards, epoch: 7, has_failed: false };
         let lines = nodes.lines().replace(&id(&address("10.0.0.2:6379")), "TWO");
         let lines = Vec::from_iter(lines.lines().map(|line| line.split_once(' ').unwrap().1));
         let expected = [

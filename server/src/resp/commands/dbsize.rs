@@ -14,7 +14,7 @@ pub(super) const DBSIZE: Command = Command {
         it is the sum of their counts; on a ring it takes a walk through all keys.",
     run: |call| {
         let (db, scope) = (call.settings.db, call.scope());
-        if call.shared.mode.chains().is_some_and(|executor| executor.node().count() == 1) {
+        if call.shared.mode.chains().is_some_and(|executor| executor.has_one_chain()) {
             let reads = Some(call.settings.reads);
             return Ok(Action::Run(
                 Item::new(0, reads, |run| run.command(db, call.words, false, 0)).into(),

@@ -63,7 +63,7 @@ fn handler(spec: &Spec) -> fn(&mut Call<'_>) -> CommandResult {
 
 fn change_functions(call: &mut Call<'_>) -> CommandResult {
     let (executor, spec) = (call.executor()?, call.row.spec.ok_or(NO_NODE)?);
-    if executor.node().count() == 1 {
+    if executor.has_one_chain() {
         return route(call);
     }
     check_limits(call, executor, spec)?;
@@ -73,7 +73,7 @@ fn change_functions(call: &mut Call<'_>) -> CommandResult {
 }
 
 fn pick_key(call: &mut Call<'_>) -> CommandResult {
-    if call.executor()?.node().count() == 1 { route(call) } else { randomkey::of_any_chain(call) }
+    if call.executor()?.has_one_chain() { route(call) } else { randomkey::of_any_chain(call) }
 }
 
 /// Returns whether a command uses only the key after its name, and concerns no blocked client.

@@ -30,6 +30,12 @@ impl Executor {
         self.events().maps.newest()
     }
 
+    /// Returns whether the node knows of no second chain. One that has missed `chains add` may
+    /// have learned of it from the map.
+    pub(in crate::resp) fn has_one_chain(&self) -> bool {
+        self.node().count() == 1 && !self.events().lacks_a_chain()
+    }
+
     /// Returns the chain of each slot, if cluster mode is in effect.
     pub(in crate::resp) fn slot_ranges(&self) -> Option<SlotRanges> {
         self.events().maps.slot_ranges()
@@ -55,7 +61,7 @@ impl Executor {
         item: &[u8],
     ) -> Result<Value, Miss> {
         let (options, began) = (RunOptions { map: map.number, ..options }, Instant::now());
-        while (chain as usize) < self.node().count() && began.elapsed() < PATIENCE {
+        while chain < self.chains_in_use() && began.elapsed() < PATIENCE {
             let answers = self.ask_as(chain as usize, options, item).await.map_err(Miss::Failed)?;
             let Some(Answer::Moved(theirs)) = Answers::new(&answers).next() else {
                 return Ok(answers);

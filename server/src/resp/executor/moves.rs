@@ -9,7 +9,6 @@ use chainring_commands::{Answer, Answers, mover};
 use chainring_model::chain::Reads;
 use futures_util::future::{join, join_all};
 use std::sync::Mutex;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -29,6 +28,9 @@ const IDLE_PAUSE: Duration = Duration::from_millis(20);
 /// Notes of more bytes than this show that clients write faster than a move copies.
 const BACKLOG_BYTES: u64 = 1 << 20;
 
+/// So does a move that has copied each key once, and has not ended after this time.
+const CATCHING_UP: Duration = Duration::from_secs(5);
+
 /// The interval between two comparisons of the chains' functions.
 const COMPARISON: Duration = Duration::from_secs(2);
 
@@ -39,6 +41,32 @@ pub(super) struct Chains {
     statuses: watch::Sender<Option<Vec<Option<Status>>>>,
     /// The chains whose functions or `notify-keyspace-events` differ from those of chain 0.
     differing: Mutex<Vec<u32>>,
+}
+
+/// Follows a source until the target has each key once.
+#[derive(Default)]
+struct FirstCopy {
+    /// The number of the move, and the end of its notes when the walk was done.
+    notes: Option<(u32, u64)>,
+    applied: Option<Instant>,
+}
+
+impl FirstCopy {
+    /// Takes a chain's status, and returns whether clients keep its move from ending. A short note
+    /// may name a large key, so the size of the notes alone does not tell.
+    fn is_outrun(&mut self, Status { ownership, progress, .. }: &Status) -> bool {
+        let Role::Sending(plan) = &ownership.role else { return false };
+        if self.notes.is_none_or(|(number, _)| number != plan.number()) {
+            let notes = progress.walk.is_done().then_some((plan.number(), progress.end.next));
+            *self = FirstCopy { notes, applied: None };
+        }
+        if self.notes.is_some_and(|(_, end)| progress.first_note >= end) {
+            self.applied.get_or_insert_with(Instant::now);
+        }
+        let patience = CATCHING_UP + Duration::from_millis(plan.watch_ms.into());
+        progress.note_bytes > BACKLOG_BYTES
+            || self.applied.is_some_and(|it| it.elapsed() > patience)
+    }
 }
 
 impl Executor {
@@ -73,9 +101,8 @@ impl Executor {
         Some(timeout(REPORT_TIME, self.step(chain, &Step::Status)).await.ok()??.status)
     }
 
-    /// Counts the chains that this node has a gateway to, and that have not been removed since.
     pub(in crate::resp) fn chains_in_use(&self) -> u32 {
-        self.events().relay.get().map_or(1, |relay| relay.chains.load(Relaxed) as u32)
+        self.events().chains_in_use() as u32
     }
 
     /// Waits briefly for the chains' maps. By an old one, a node would refuse commands whose keys
@@ -89,19 +116,22 @@ impl Executor {
 
     /// Follows the chains and moves keys, until the node stops.
     pub(crate) async fn watch_chains(self) {
-        if self.node().count() > 1 {
-            join(self.poll(), join(self.move_keys(), self.compare_functions())).await;
+        while self.node().count() == 1 && self.node().nodes().values().all(|chain| *chain == 0) {
+            sleep(POLL).await;
         }
+        join(self.poll(), join(self.move_keys(), self.compare_functions())).await;
     }
 
     async fn poll(&self) {
+        let mut copy = FirstCopy::default();
         loop {
             let all = join_all((0..self.chains_in_use()).map(|chain| self.status(chain))).await;
             let is_busy = |it: &Status| {
                 it.orders.open.is_some() || !matches!(it.ownership.role, Role::Idle | Role::Closed)
             };
             let is_quick = self.node().is_head() && all.iter().flatten().any(is_busy);
-            self.report(&all);
+            let own = all.get(self.node().own_chain()).and_then(Option::as_ref);
+            self.report(&all, own.is_some_and(|own| copy.is_outrun(own)));
             self.0.chains.statuses.send_replace(Some(all));
             sleep(if is_quick { QUICK_POLL } else { POLL }).await;
         }
@@ -161,8 +191,11 @@ impl Executor {
     }
 
     /// Tells the node's status what an operator should know.
-    fn report(&self, all: &[Option<Status>]) {
+    fn report(&self, all: &[Option<Status>], is_outrun: bool) {
         let (mut problems, mut warnings) = (Vec::new(), Vec::new());
+        if self.events().lacks_a_chain() {
+            problems.push("it cannot reach the keys of a chain that was added: restart it".into());
+        }
         if self.node().wants_cluster_mode() && self.slot_ranges().is_none() {
             problems.push(
                 "`cluster-mode` is refused, because some slots have keys in several chains: give \
@@ -178,7 +211,7 @@ impl Executor {
             )
         }));
         let own = all.get(self.node().own_chain()).filter(|_| self.node().is_head());
-        if let Some(Status { ownership, progress, .. }) = own.and_then(Option::as_ref)
+        if let Some(Status { ownership, .. }) = own.and_then(Option::as_ref)
             && let Some(plan) = ownership.plan().filter(|plan| plan.source == ownership.chain)
         {
             let (keys, target) = (&plan.keys, plan.target + 1);
@@ -188,7 +221,7 @@ impl Executor {
                     "the keys of {keys} are unavailable until chain {target} has taken them: \
                      start its nodes"
                 )),
-                Role::Sending(_) if progress.note_bytes > BACKLOG_BYTES => warnings.push(format!(
+                Role::Sending(_) if is_outrun && is_heard => warnings.push(format!(
                     "clients write faster than the move of {keys} to chain {target} copies, so it \
                      cannot end: slow them down, or run `chainring chains cancel`"
                 )),

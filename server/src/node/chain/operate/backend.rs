@@ -81,7 +81,7 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
         loop {
             look.tick().await;
             let is_alone = node.context.with_roster(|cluster| cluster.nodes.len() == 1);
-            events.set_chains(node.context.with_roster(|cluster| cluster.chains().count()));
+            events.set_chains(node.context.members.reached_chains());
             events.poll(node.member(node.own()), is_alone);
         }
     });
