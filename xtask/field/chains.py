@@ -6,8 +6,8 @@ and no rate.
 """
 
 import argparse
-import json
 import os
+import re
 import statistics
 import subprocess
 import tempfile
@@ -15,6 +15,8 @@ import tomllib
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+
+KEYS = 100_000
 
 # A node's process and its port for clients.
 Node = tuple[int, str]
@@ -45,21 +47,26 @@ def cluster(program: str, chains: int) -> Iterator[list[Node]]:
 def used(node: Node) -> tuple[float, float]:
     """Returns a node's CPU time in microseconds, and the bytes that it has sent to other nodes."""
     ticks = Path(f"/proc/{node[0]}/stat").read_text().rsplit(")", 1)[1].split()[11:13]
-    status = subprocess.check_output(["redis-cli", "-p", node[1], "CHAINRING", "STATUS"])
-    sent = json.loads(status)["transport"]["bytes_sent"]
+    info = subprocess.check_output(["redis-cli", "-p", node[1], "INFO", "everything"], text=True)
+    sent = int(re.findall(r"^bytes_sent:(\d+)", info, re.MULTILINE)[0])
     return sum(map(int, ticks)) * 1e6 / os.sysconf("SC_CLK_TCK"), sent
 
 
 def measure(chains: int, options: argparse.Namespace) -> list[float]:
     """Returns the highest CPU time and the most bytes of any node, for each write."""
     with cluster(options.program, chains) as nodes:
-        load = ["redis-benchmark", "-p", nodes[0][1], "-t", "set", "-d", "100", "-r", "100000"]
+        load = ["redis-benchmark", "-p", nodes[0][1], "-t", "set", "-d", "100"]
         load += ["-c", str(options.clients), "-P", str(options.pipeline), "-n", str(options.writes)]
-        load += ["--cluster"] if chains > 1 else []
+        # With --cluster, `-r` counts the keys of each master.
+        load += ["-r", str(KEYS // chains)] + (["--cluster"] if chains > 1 else [])
         subprocess.run(load, check=True, capture_output=True)  # creates the keys
         before = [used(node) for node in nodes]
         subprocess.run(load, check=True, capture_output=True)
         spent = list(zip(before, map(used, nodes), strict=True))
+        count = ["redis-cli", "-p", nodes[0][1]]
+        keys = subprocess.check_output(count, input="CHAINRING ALLCHAINS\nDBSIZE\n", text=True)
+        if not 0.9 * KEYS < int(keys.split()[-1]) <= KEYS:
+            raise SystemExit(f"the load has not made about {KEYS} keys: use redis-benchmark 7.0")
     return [max(new[at] - old[at] for old, new in spent) / options.writes for at in (0, 1)]
 
 

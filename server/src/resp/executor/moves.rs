@@ -231,3 +231,27 @@ impl Executor {
         self.node().report(problems, warnings);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use chainring_commands::move_state::{Mode, Ownership, Plan};
+    use chainring_commands::shard_map::{Base, Selection, ShardMap};
+
+    #[test]
+    fn a_move_is_outrun_if_it_goes_on_long_after_its_first_copy() {
+        let (map, keys) = (ShardMap::new(Base::ONE), Selection::ALL);
+        let after = map.after_move(1, &keys, 0, 1).unwrap();
+        let plan =
+            Plan { follows: 0, source: 0, target: 1, keys, after, mode: Mode::Move, watch_ms: 0 };
+        let ownership = Ownership { chain: 0, map, last: 1, role: Role::Sending(plan) };
+        let (progress, orders, keys, is_importing, is_full) = Default::default();
+        let mut status = Status { ownership, progress, orders, keys, is_importing, is_full };
+        let mut copy = FirstCopy { notes: Some((1, 7)), applied: None };
+        assert!(!copy.is_outrun(&status) && copy.applied.is_none());
+        status.progress.first_note = 7;
+        assert!(!copy.is_outrun(&status));
+        copy.applied = copy.applied.map(|since| since - 2 * CATCHING_UP);
+        assert!(copy.is_outrun(&status));
+    }
+}
