@@ -48,7 +48,7 @@ fn check_searches_a_specification() {
     let report = &serde_json::from_str::<Value>(&reports).unwrap()[0];
     assert!(report["unique_states"].as_u64() > Some(100), "{report}");
     assert_eq!(report["properties"][1]["property"], "one_lineage");
-    assert_eq!(text(run(&["check", "spec", "--list"]), 0).matches("spec-").count(), 7);
+    assert_eq!(text(run(&["check", "spec", "--list"]), 0).matches("spec-").count(), 9);
 }
 
 #[test]

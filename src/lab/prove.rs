@@ -12,7 +12,8 @@ use std::time::Instant;
 /// What to prove, and with which solver.
 #[derive(Args, Debug)]
 pub struct ProveArgs {
-    /// The specification: chain, coordinators, ring, purge, slots, recent or copy. [default: all]
+    /// The specification: chain, coordinators, ring, purge, slots, recent, copy, moves or routes.
+    /// [default: all]
     name: Option<String>,
     /// The solver, which has to be on the PATH.
     #[arg(long, value_enum, default_value = "z3")]

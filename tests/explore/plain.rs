@@ -92,7 +92,8 @@ fn each_specification_with_nodes_has_a_picture() {
     for specification in Specification::all() {
         let name = specification.name();
         let (_, page) = written(&["draw", &format!("spec-{name}"), "--path", "0/0"]);
-        assert_eq!(page.contains("<h3>A <span"), name != "recent", "{page}");
+        let has_nodes = !["recent", "moves", "routes"].contains(&name);
+        assert_eq!(page.contains("<h3>A <span"), has_nodes, "{page}");
     }
 }
 
