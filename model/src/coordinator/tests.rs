@@ -551,3 +551,11 @@ fn a_relayed_notice_shows_that_its_node_is_alive() {
     assert_eq!(hears(node, speaker, 2, 2), (false, Some(this)), "this one misses the node, too");
     assert_eq!(hears(member, between, 2, 3), (true, Some(this)), "so the member is to be heard");
 }
+
+#[test]
+fn a_coordinator_with_zones_considers_a_new_view_when_it_starts() {
+    let plain = || Coordinator::new(Vec::new(), Timeouts::default());
+    let zones = ALL.map(|member| (Id::from(member), member as u32)).into();
+    assert!(drives(&solo(plain().spreading_over(zones), 0, view(1, &ALL))));
+    assert!(!drives(&solo(plain(), 0, view(1, &ALL))));
+}

@@ -205,4 +205,23 @@ mod tests {
             assert_eq!(shares(&next(&view, &[0], &[]).unwrap().new, zone)[0], (2, 64));
         }
     }
+
+    #[test]
+    fn an_unknown_member_keeps_its_zone_while_it_joins_or_leaves() {
+        let joining = next(&spread_six(), &[], &[(9, Report::Join)]).unwrap();
+        let weakened = next(&joining, &[1], &[]).unwrap();
+        assert_eq!(shares(&weakened.new, |id| id % 3)[3], (4, 128));
+        let mut members = zones([0, 2, 4, 5]);
+        members.insert(Id::from(9), 1);
+        let stable = View::stable(1, spread_six().old.spread(&members).unwrap());
+        let leaving = next(&stable, &[9], &[]).unwrap();
+        let later = next(&leaving, &[0, 9], &[]).unwrap_or(leaving);
+        assert_eq!(later.new.members(), zones([0, 2, 4, 5]).into_keys().collect());
+    }
+
+    #[test]
+    fn a_zone_is_down_although_the_ring_cannot_do_without_one_of_its_members() {
+        let ring = spread_six().old.spread(&zones([0, 1, 2, 5])).unwrap();
+        assert_eq!(next(&View::stable(1, ring), &[2, 5], &[]), None);
+    }
 }
