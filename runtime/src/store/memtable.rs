@@ -31,7 +31,7 @@ use hashbrown::hash_table::Entry;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::gaps::Gaps;
-use super::order::{Order, sort_prefix};
+use super::order::{Order, sorted};
 use super::rows::{Direction, Written, layered, lock};
 use super::{MAX_KEY_LEN, Position};
 use crate::codec::LongString;
@@ -656,11 +656,12 @@ impl Span {
 
 /// Returns the last write of each key, sorted by key. `parts` must be oldest first.
 pub(super) fn changes<'a>(parts: &'a [Part<'a>]) -> Vec<Frame<'a>> {
-    let mut writes: Vec<_> = parts.iter().rev().flat_map(Part::newest).collect();
-    // The sort is stable, so the newest write of each key stays first.
-    writes.sort_by_cached_key(|write| (sort_prefix(write.key), write.key));
-    writes.dedup_by(|later, first| later.key == first.key);
-    writes
+    let most = parts.iter().map(|part| part.writes.newest.len().min(part.to - part.from)).sum();
+    let mut writes = Vec::with_capacity(most);
+    parts.iter().rev().for_each(|part| writes.extend(part.newest()));
+    // The newest write of a key has the lowest number.
+    let numbers = sorted(0..writes.len() as u32, |number| writes[number as usize].key);
+    numbers.map(|number| writes[number as usize]).collect()
 }
 
 /// Overlays the memtables' writes in `range` on `rows`. `tables` must be oldest first.

@@ -1,8 +1,12 @@
 //! The sorted keys of a memtable, for scans.
 //!
 //! Each key is stored as the offset of a write that contains it. Offsets are kept in short chunks,
-//! so an insert moves only a few hundred bytes.
+//! so an insert moves at most a few kilobytes.
+//!
+//! The keys are scattered in memory, and reading them is most of the cost of a comparison. So
+//! searches and sorts compare numbers made of some of their bytes first.
 
+use std::cmp::Ordering;
 use std::ops::Range;
 
 use super::rows::Direction;
@@ -13,26 +17,35 @@ const CHUNK: usize = 128;
 /// Distinct keys, in ascending order. No chunk is empty.
 #[derive(Clone, Default)]
 pub(super) struct Order {
-    chunks: Vec<Vec<u32>>,
+    chunks: Vec<Vec<Entry>>,
     len: usize,
+}
+
+#[derive(Clone, Copy)]
+struct Entry {
+    /// The [`prefix`] of the key.
+    prefix: u32,
+    at: u32,
 }
 
 impl Order {
     /// Inserts keys that are not present yet. `key` returns the key at an offset.
     pub fn add<'a>(&mut self, mut fresh: Vec<u32>, key: impl Fn(u32) -> &'a [u8]) {
         self.len += fresh.len();
+        let entry = |at| Entry { prefix: prefix(key(at)), at };
         if fresh.len() > self.len / 16 {
-            fresh.sort_by_cached_key(|&at| (sort_prefix(key(at)), key(at)));
-            // Old and new keys are each sorted, so a stable sort only has to merge them.
             let mut all = self.chunks.concat();
-            all.append(&mut fresh);
-            all.sort_by_key(|&at| key(at));
-            self.chunks = all.chunks(CHUNK).map(<[u32]>::to_vec).collect();
+            all.extend(sorted(fresh.drain(..), &key).map(entry));
+            // Old and new keys are each sorted, so a stable sort only has to merge them.
+            all.sort_by(|one, other| {
+                one.prefix.cmp(&other.prefix).then_with(|| key(one.at).cmp(key(other.at)))
+            });
+            self.chunks = all.chunks(CHUNK).map(<[Entry]>::to_vec).collect();
         }
         for at in fresh {
             let (chunk, index) = self.find(key(at), &key);
             let keys = &mut self.chunks[chunk];
-            keys.insert(index, at);
+            keys.insert(index, entry(at));
             if keys.len() >= 2 * CHUNK {
                 let upper = keys.split_off(CHUNK);
                 self.chunks.insert(chunk + 1, upper);
@@ -54,7 +67,7 @@ impl Order {
                     (chunk, index) = (chunk + 1, 0);
                 }
                 index += 1;
-                Some(self.chunks.get(chunk)?[index - 1])
+                Some(self.chunks.get(chunk)?[index - 1].at)
             }
             Direction::Descending => {
                 if index == 0 {
@@ -62,7 +75,7 @@ impl Order {
                     index = self.chunks[chunk].len();
                 }
                 index -= 1;
-                Some(self.chunks[chunk][index])
+                Some(self.chunks[chunk][index].at)
             }
         });
         let keys = offsets.map(move |at| (at, key(at)));
@@ -71,19 +84,61 @@ impl Order {
 
     /// Returns the chunk in which a key belongs, and how many keys of that chunk are below it.
     fn find<'a>(&self, wanted: &[u8], key: &impl Fn(u32) -> &'a [u8]) -> (usize, usize) {
-        let chunk = self.chunks.partition_point(|keys| key(keys[0]) < wanted).saturating_sub(1);
+        let start = prefix(wanted);
+        let is_below = |it: &Entry| {
+            it.prefix.cmp(&start).then_with(|| key(it.at).cmp(wanted)) == Ordering::Less
+        };
+        let chunk = self.chunks.partition_point(|keys| is_below(&keys[0])).saturating_sub(1);
         let keys = self.chunks.get(chunk).map_or(&[][..], Vec::as_slice);
-        (chunk, keys.partition_point(|&at| key(at) < wanted))
+        (chunk, keys.partition_point(is_below))
     }
 }
 
-/// Returns a key's first 32 bytes as integers with the same order. Most comparisons then avoid
-/// reading the keys, which are scattered in memory.
-pub(super) fn sort_prefix(key: &[u8]) -> (u128, u128) {
-    let mut first = [[0; 16]; 2];
-    let length = key.len().min(size_of_val(&first));
-    first.as_flattened_mut()[..length].copy_from_slice(&key[..length]);
-    first.map(u128::from_be_bytes).into()
+/// Returns a key's first four bytes, as a number that a higher key never lowers.
+fn prefix(key: &[u8]) -> u32 {
+    (word(key) >> 32) as u32
+}
+
+/// The number of a key's bytes in a [`word`].
+const WORD: usize = 7;
+
+/// Returns a number with the first [`WORD`] bytes, and then the length up to one more. Two keys
+/// with different words are in the order of those.
+fn word(key: &[u8]) -> u64 {
+    let mut bytes = [0; WORD + 1];
+    match key.first_chunk() {
+        Some(first) => bytes = *first,
+        None => bytes[..key.len()].copy_from_slice(key),
+    }
+    bytes[WORD] = key.len().min(WORD + 1) as u8;
+    u64::from_be_bytes(bytes)
+}
+
+/// Sorts numbers by their keys. Of those with equal keys it keeps only the lowest.
+pub(super) fn sorted<'a>(
+    numbers: impl Iterator<Item = u32>,
+    key: impl Fn(u32) -> &'a [u8],
+) -> impl ExactSizeIterator<Item = u32> {
+    let mut all = Vec::from_iter(numbers.map(|number| (0, number)));
+    sort_from(0, &mut all, &key);
+    all.retain(|(word, _)| *word != REPEATED);
+    all.into_iter().map(|(_, number)| number)
+}
+
+/// Marks a key that equals the one before it. No word has this length.
+const REPEATED: u64 = u64::MAX;
+
+/// Sorts keys whose first `start` bytes are equal, one word at a time.
+fn sort_from<'a>(start: usize, all: &mut [(u64, u32)], key: &impl Fn(u32) -> &'a [u8]) {
+    all.iter_mut().for_each(|it| it.0 = word(&key(it.1)[start..]));
+    all.sort_unstable();
+    for tied in all.chunk_by_mut(|one, next| one.0 == next.0).filter(|tied| tied.len() > 1) {
+        if usize::from(tied[0].0 as u8) > WORD {
+            sort_from(start + WORD, tied, key);
+        } else {
+            tied[1..].iter_mut().for_each(|it| it.0 = REPEATED);
+        }
+    }
 }
 
 #[cfg(test)]
@@ -91,6 +146,25 @@ mod tests {
     use super::*;
     use std::cell::Cell;
     use std::collections::BTreeSet;
+
+    #[test]
+    fn keys_of_any_length_are_sorted_and_the_first_of_equal_ones_stays() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        let mut draw = |_| {
+            let (fill, length) =
+                ([0, 255][rng.usize(..2)], [rng.usize(..24), 510][rng.usize(..9) / 8]);
+            let mut key = vec![fill; length];
+            key.extend(rng.choice([None, Some(0), Some(1), Some(255)]).flatten());
+            key
+        };
+        let keys = Vec::from_iter((0..2000).map(&mut draw));
+        let key = |number: u32| &keys[number as usize][..];
+        let mut right = Vec::from_iter(0..2000);
+        right.sort_by_key(|&number| key(number));
+        right.dedup_by_key(|number| key(*number));
+        assert_eq!(Vec::from_iter(sorted((0..2000).rev(), key)), right);
+        assert!(right.is_sorted_by_key(|&number| prefix(key(number))));
+    }
 
     #[test]
     fn keys_come_in_order_and_a_new_one_costs_a_search() {
