@@ -25,6 +25,7 @@ pub(crate) struct Activity {
     pub lease_is_unknown: AtomicBool,
     /// Whether the replica's reads often need the disk.
     pub is_cold: AtomicBool,
+    turns: AtomicU64,
     heard: Mutex<Heard>,
     named: Mutex<Named>,
     /// Whether `named` may have a fatal command, so that a batch usually need not look.
@@ -45,6 +46,7 @@ impl Activity {
             is_deaf,
             lease_is_unknown,
             is_cold: AtomicBool::new(false),
+            turns: AtomicU64::new(0),
             heard,
             named,
             has_names,
@@ -63,6 +65,12 @@ impl Activity {
             self.heard().on_stall(due..now);
         }
         self.turn.set(Some(now));
+        self.turns.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns how many turns the loop has begun.
+    pub fn turns(&self) -> u64 {
+        self.turns.load(Ordering::Relaxed)
     }
 
     /// Records what a replica says about its work.

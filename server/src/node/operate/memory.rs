@@ -12,17 +12,27 @@ use chainring_model::front::admission::smallest;
 use chainring_runtime::transport::Transport;
 use chainring_runtime::{allocator, codec};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const INTERVAL: Duration = Duration::from_millis(250);
+
+/// A node whose loop takes so many turns in an interval would soon fault its freed memory in again.
+/// It returns that less often.
+const BUSY_TURNS: u64 = 100;
+const BUSY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs until the node stops.
 pub(crate) async fn watch_memory<P: Operate>(node: Arc<Context<P>>, executor: Executor) {
     executor.set_own_memory(node.members.memory);
+    let mut released = Instant::now();
     loop {
         executor.set_smallest_memory(node.smallest_memory());
-        allocator::release();
+        let turns = node.activity.turns();
         tokio::time::sleep(INTERVAL).await;
+        if node.activity.turns() - turns < BUSY_TURNS || released.elapsed() >= BUSY_INTERVAL {
+            allocator::release();
+            released = Instant::now();
+        }
     }
 }
 
