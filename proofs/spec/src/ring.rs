@@ -5,8 +5,8 @@
 //! ballot stands for the value that was proposed with it.
 //!
 //! The key moves through a *joint view*, in which a quorum needs a majority of the old replicas and
-//! a majority of the new replicas. A node syncs its disk before it sends any message, so a crash
-//! changes nothing here.
+//! a majority of the new replicas. A message reports only what its sender has synced, except that
+//! a promise may stay in memory. So a crash loses only promises, and a *fence* stands in for them.
 //!
 //! A delete writes a *tombstone*. Once all replicas of a stable view hold it, a node may *purge*
 //! it, and so forget the key's register. What remains is the node's *floor*, one ballot that counts
@@ -149,6 +149,8 @@ pub struct State {
     pub source: Local<Map<(Node, Node), bool>>,
     /// A ballot at or above every tombstone that the node has purged, of any key.
     pub floor: Local<Map<Node, Ballot>>,
+    /// A ballot at or above every promise that the node has lost in a crash, of any key.
+    pub fence: Local<Map<Node, Ballot>>,
 
     /// `Install` messages: the epoch of the newest decided view.
     pub newest: Sent<Epoch>,
@@ -235,8 +237,24 @@ impl State {
         self.need("accept in the epoch", self.proposed[ballot] && is_current)?;
         self.need("write was requested", self.is_requested(ballot))?;
         self.need("promise kept", self.promised[node] <= ballot)?;
+        self.need("accept above the fence", self.fence[node] <= ballot)?;
         self.need("accept above the floor", self.clears_floor(node, ballot))?;
         self.store(node, ballot, false);
+        Ok(())
+    }
+
+    /// Restarts a node whose disk has only the promise `saved`. The disk also has one *ceiling* for
+    /// all keys, which becomes the fence. An empty register on the disk exempts ballots from the
+    /// floor, so it must have the newest promise.
+    pub fn restart(&mut self, node: Node, saved: Ballot, ceiling: Ballot) -> Step {
+        let accepted = self.accepted[node];
+        let promised = self.promised[node];
+        let is_empty = accepted == Ballot::ZERO && saved != Ballot::ZERO;
+        self.need("votes are saved", accepted <= saved && saved <= promised)?;
+        self.need("promise below the ceiling", saved == promised || promised <= ceiling)?;
+        self.need("empty register is current", saved == promised || !is_empty)?;
+        self.promised[node] = saved;
+        self.fence[node] = max(self.fence[node], ceiling);
         Ok(())
     }
 

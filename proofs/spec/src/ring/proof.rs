@@ -50,6 +50,10 @@ impl State {
         self.old[e] == self.new[e]
     }
 
+    fn bound(&self, n: Node) -> Ballot {
+        max(self.promised[n], self.fence[n])
+    }
+
     fn origin(&self) -> Epoch {
         self.epoch_of[self.watched]
     }
@@ -65,7 +69,7 @@ impl State {
     fn can_vote(&self, e: Epoch, n: Node) -> bool {
         let refuses = self.is_missing(n) && self.watched <= self.floor[n];
         let is_free = self.epoch[n] == self.origin()
-            && (self.fetching[n] || self.promised[n] <= self.watched && !refuses);
+            && (self.fetching[n] || self.bound(n) <= self.watched && !refuses);
         self.vote[(e, n, self.watched)]
             || self.epoch[n] <= e && (self.holds(n) || self.epoch[n] < self.origin() || is_free)
     }
@@ -284,7 +288,8 @@ impl State {
         !(is_shown && self.is_stable(e) && !self.is_deleted(e))
             || self.any(|n: Node| {
                 let is_between = self.watched <= self.accepted[n] && self.accepted[n] < b;
-                let blocks = b <= self.promised[n] && implies(is_between, self.is_copy[n]);
+                let is_bound = b <= self.bound(n) && self.accepted[n] != Ballot::ZERO;
+                let blocks = is_bound && implies(is_between, self.is_copy[n]);
                 self.is_old(e, n)
                     && (e < self.epoch[n] || e == self.epoch[n] && blocks)
                     && !self.any(|t: Ballot| self.watched <= t && t < b && self.held[(e, n, t)])
@@ -419,7 +424,7 @@ impl State {
 
 const HINTS: &[schema::Hint] = &[
     ("*", "*", "registers"),
-    ("prepare propose accept repair install take_rows purge", "*", "beginning"),
+    ("prepare propose accept repair install take_rows purge restart", "*", "beginning"),
     ("claim", "gone_for_good nothing_is_revived", "beginning"),
     (
         "claim",
@@ -463,6 +468,7 @@ const HINTS: &[schema::Hint] = &[
         "purged_is_held held_stays",
     ),
     ("purge", "promises", "purged_is_held"),
+    ("restart", "*", "purged_is_held"),
     (
         "claim propose",
         "gone_for_good nothing_is_revived witness_of_a_skip",

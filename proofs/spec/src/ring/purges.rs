@@ -8,7 +8,8 @@ impl State {
     /// no register and a floor at least as high. A copy does not count if the node has promised a
     /// higher ballot, since that promise may have shown the older value.
     pub fn send_held(&mut self, node: Node, ballot: Ballot) -> Step {
-        let counts = !self.is_copy[node] || self.promised[node] == ballot;
+        let is_clear = self.rule("no copy below the fence", self.fence[node] <= ballot);
+        let counts = !self.is_copy[node] || self.promised[node] == ballot && is_clear;
         let has_it = self.accepted[node] == ballot && self.rule("no copy below a promise", counts);
         let is_covered = self.rule("missing under a floor", ballot <= self.floor[node]);
         self.need("purge a tombstone", self.is_tombstone[ballot])?;
@@ -25,6 +26,7 @@ impl State {
         self.need("purge a tombstone", self.is_tombstone[ballot])?;
         self.need("all hold it", self.all_hold(self.epoch[node], ballot))?;
         self.need("nothing higher promised", self.promised[node] == ballot)?;
+        self.need("purge above the fence", self.fence[node] <= ballot)?;
         self.forget(node);
         if self.has_rule("purge raises the floor") {
             self.floor[node] = max(self.floor[node], ballot);
