@@ -22,7 +22,7 @@ use chainring_model::extension::{Extension, FIRST_BYTE, Packet};
 use chainring_model::kv::{self, Op, OpId, Outcome, Refusal};
 use chainring_model::membership;
 use chainring_model::ring;
-use chainring_model::ring::group::{KeyVote, ReadKeys, Votes};
+use chainring_model::ring::group::{KeyPrepare, KeyPromise, KeyVote, PromiseKeys, ReadKeys, Votes};
 use chainring_model::store::OrderedKey;
 use chainring_model::witness;
 use chainring_runtime::codec;
@@ -600,6 +600,13 @@ fn witnesses(lines: &mut Lines) {
 fn extensions(lines: &mut Lines) {
     let (round, after) = (300, Some(chain::Key::Data(key())));
     let vote = KeyVote { accepted: ballot(7), voted: true, value: Some(value()) };
+    let (id, ballot, accepted) = (op_id(), ballot(8), ballot(7));
+    let content =
+        ring::Content { version: 2, value: Some(value()), recent: vec![(id, Outcome::Done)] };
+    let prepare = ring::msg::Prepare { id, key: key(), ballot };
+    let promises =
+        vec![KeyPromise { id, ballot, accepted, voted: true, content: Some(content.clone()) }];
+    let accept = ring::msg::Accept { id, key: key(), ballot, content, rider: None };
     variants! { lines.extension, Extension as "Extension",
         AuditQuestion: Of::AuditQuestion { epoch: 5, round, committed: 7, after, upto: None };
         AuditAnswer: Of::AuditAnswer { round, digests: vec![Some(9), None] };
@@ -608,6 +615,14 @@ fn extensions(lines: &mut Lines) {
         Executing: Of::Executing { command: Some(300) };
         ReadKeys: Of::ReadKeys(ReadKeys { epoch: 5, id: op_id(), keys: vec![(key(), true)] });
         Votes: Of::Votes(Votes { id: op_id(), votes: vec![Some(vote), None] });
+        InvokeKeys: Of::InvokeKeys(vec![ring::msg::Invoke { id, key: key(), op: Op::Delete }]);
+        PrepareKeys: Of::PrepareKeys(vec![KeyPrepare { prepare, known: Some(accepted) }]);
+        PromiseKeys:
+            Of::PromiseKeys(PromiseKeys { promises, is_synced: true, delayed: vec![(id, ballot)] });
+        AcceptKeys: Of::AcceptKeys(vec![accept]);
+        AcceptedKeys: Of::AcceptedKeys(vec![ring::msg::Accepted { id, ballot }]);
+        Synced: Of::Synced;
+        Stopping: Of::Stopping;
     }
 }
 

@@ -91,8 +91,8 @@ features! {
     carries_memory: THREE,
     /// Whether nodes open QUIC connections to each other.
     has_quic: THREE,
-    /// Whether a ring's replicas answer reads of many keys.
-    reads_in_groups: THREE,
+    /// Whether a ring's replicas handle keys in groups, and keep promises in memory.
+    groups_keys: THREE,
     /// Whether a journal's records may refer to values in earlier ones.
     journals_references: THREE,
     /// Whether chains can be added, and keys can move between them.

@@ -12,12 +12,9 @@
 //! This module is not part of the released API. Match on `Extension` without a wildcard, so that
 //! the compiler finds each place that must handle a new message.
 
-mod grouping;
-
-pub use grouping::Grouping;
-
 use crate::chain;
-use crate::ring::group::{ReadKeys, Votes};
+use crate::ring::group::{KeyPrepare, PromiseKeys, ReadKeys, Votes};
+use crate::ring::msg::{Accept, Accepted, Invoke};
 use serde::de::value::EnumAccessDeserializer;
 use serde::de::{DeserializeSeed, EnumAccess, IntoDeserializer, VariantAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -54,6 +51,20 @@ pub enum Extension {
     ReadKeys(ReadKeys),
     /// The answer to a `ReadKeys`.
     Votes(Votes),
+    /// A client submits writes of different keys to a ring's gateway, as a group.
+    InvokeKeys(Vec<Invoke>),
+    /// A `Prepare` for each key of a group.
+    PrepareKeys(Vec<KeyPrepare>),
+    /// The answer to a `PrepareKeys`.
+    PromiseKeys(PromiseKeys),
+    /// An `Accept` for each key of a group.
+    AcceptKeys(Vec<Accept>),
+    /// The answer to an `AcceptKeys`.
+    AcceptedKeys(Vec<Accepted>),
+    /// A ring's replica tells itself that its disk has all earlier saves.
+    Synced,
+    /// A node tells its ring's replica that it is about to stop.
+    Stopping,
 }
 
 /// The facts that a node needs to send or accept an extension.
@@ -63,12 +74,13 @@ pub struct Listed {
     pub number: u8,
     /// The feature level from which all nodes understand it.
     pub level: u32,
-    /// Its maximum encoded size. A longer one is dropped: before it is decoded, or by its actor.
+    /// Its maximum encoded size. A node's tasks drop a longer one before they decode it. An actor
+    /// gets any that the transport admits, and checks its number of keys.
     pub max_bytes: usize,
 }
 
 /// All extensions, in the order of their variants.
-pub const LIST: [Listed; 7] = [
+pub const LIST: [Listed; 14] = [
     Listed { number: 0, level: 1, max_bytes: 4096 }, // AuditQuestion
     Listed { number: 1, level: 1, max_bytes: 4096 }, // AuditAnswer
     Listed { number: 2, level: 2, max_bytes: 2 },    // Busy
@@ -76,21 +88,34 @@ pub const LIST: [Listed; 7] = [
     Listed { number: 4, level: 3, max_bytes: 12 },   // Executing
     Listed { number: 5, level: 3, max_bytes: 128 << 10 }, // ReadKeys
     Listed { number: 6, level: 3, max_bytes: 3 << 20 }, // Votes
+    Listed { number: 7, level: 3, max_bytes: 2 << 20 }, // InvokeKeys
+    Listed { number: 8, level: 3, max_bytes: 256 << 10 }, // PrepareKeys
+    Listed { number: 9, level: 3, max_bytes: 3 << 20 }, // PromiseKeys
+    Listed { number: 10, level: 3, max_bytes: 3 << 20 }, // AcceptKeys
+    Listed { number: 11, level: 3, max_bytes: 32 << 10 }, // AcceptedKeys
+    Listed { number: 12, level: 3, max_bytes: 2 },   // Synced
+    Listed { number: 13, level: 3, max_bytes: 2 },   // Stopping
 ];
 
 impl Extension {
     /// Returns this message's row of [`LIST`].
     pub fn listed(&self) -> Listed {
-        let [question, answer, busy, backlog, executing, read_keys, votes] = LIST;
-        match self {
-            Extension::AuditQuestion { .. } => question,
-            Extension::AuditAnswer { .. } => answer,
-            Extension::Busy => busy,
-            Extension::Backlog => backlog,
-            Extension::Executing { .. } => executing,
-            Extension::ReadKeys(_) => read_keys,
-            Extension::Votes(_) => votes,
-        }
+        LIST[match self {
+            Extension::AuditQuestion { .. } => 0,
+            Extension::AuditAnswer { .. } => 1,
+            Extension::Busy => 2,
+            Extension::Backlog => 3,
+            Extension::Executing { .. } => 4,
+            Extension::ReadKeys(_) => 5,
+            Extension::Votes(_) => 6,
+            Extension::InvokeKeys(_) => 7,
+            Extension::PrepareKeys(_) => 8,
+            Extension::PromiseKeys(_) => 9,
+            Extension::AcceptKeys(_) => 10,
+            Extension::AcceptedKeys(_) => 11,
+            Extension::Synced => 12,
+            Extension::Stopping => 13,
+        }]
     }
 
     /// Returns the packet to send, or `None` while the feature level in use is too low.

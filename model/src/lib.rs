@@ -23,6 +23,8 @@ pub mod extension;
 #[doc(hidden)]
 pub mod fatal;
 pub mod front;
+#[doc(hidden)]
+pub mod grouping;
 pub mod kv;
 #[doc(hidden)]
 pub mod leave;

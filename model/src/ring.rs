@@ -36,8 +36,8 @@
 //! # One write
 //!
 //! 1. The gateway takes a ballot that it has never used, and sends `Prepare` to the key's replicas.
-//! 2. Each replica that has promised no higher ballot promises this one, durably, and reports what
-//!    it has accepted.
+//! 2. Each replica that has promised no higher ballot promises this one, and reports what it has
+//!    accepted. The promise outlasts a crash: it is saved, or see `node/memory.rs`.
 //! 3. With promises of a *quorum* the gateway takes the content with the highest accepted ballot,
 //!    applies the operation, and sends the next content with `Accept`.
 //! 4. Each replica that has promised no higher ballot accepts the content, durably. With a quorum
@@ -68,7 +68,7 @@
 //! content before it, would guess. So the read *completes* the write first: it prepares, and has
 //! the content that it finds accepted, unchanged, by a quorum.
 //!
-//! The reads of different keys can share their messages: see `ring/group.rs`.
+//! The reads of different keys can share their messages, and so can writes: see `ring/group.rs`.
 //!
 //! # At most once
 //!
@@ -149,7 +149,7 @@
 //! [`membership`]: crate::membership
 
 mod actor;
-mod bounds;
+pub(crate) mod bounds;
 #[doc(hidden)]
 pub mod encoding;
 mod gateway;
@@ -175,6 +175,8 @@ pub use actor::{RingActor, RingState};
 pub use gateway::{Gateway, GatewayState, Pending, Phase, PiggybackedPrepare, RequestSlot};
 pub use machine::{Executed, Machine};
 pub use msg::{Copied, Digest, Listed, Msg, Slice};
+#[doc(hidden)]
+pub use node::memory::{Memory, Rule as MemoryRule};
 pub use node::{Node, NodeState, RepairCursor, SPANS};
 pub use oracle::{Oracle, OracleState};
 pub use place::{Ring, Span};

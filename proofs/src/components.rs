@@ -12,6 +12,7 @@ mod fatal;
 mod fetch;
 mod gossip;
 mod group;
+mod group_writes;
 mod import;
 mod leaving;
 mod listing;
@@ -37,6 +38,7 @@ pub fn all() -> Vec<System> {
     let mut all = connection::systems();
     all.extend([audit::system(), fetch::system(), listing::system()]);
     all.extend(group::systems());
+    all.extend(group_writes::systems());
     all.extend(busy::systems());
     all.extend(clocks::systems());
     all.extend(fatal::systems());

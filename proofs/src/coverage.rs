@@ -75,6 +75,13 @@ fn walk(protocol: Protocol, seed: u64) -> BTreeSet<Kind> {
         let mut walked = ring::walk::walked(setup, model);
         walked.invariants.clear();
         walked.run(rng);
+        let mut walked = ring::groups::walked(setup, None);
+        let record = |call: &Call<'_, ring::groups::Actor>, steps: &mut Steps| {
+            call.of_ring().map_or(Ok(()), |call| record(&call, steps))
+        };
+        walked.model = walked.model.refining(record, INTACT);
+        walked.invariants.clear();
+        walked.run(SeededRng::new(!seed));
     }
     TAKEN.take()
 }

@@ -117,6 +117,7 @@ pub mod chain {
 
 /// Models of the quorum ring.
 pub mod ring {
+    pub(crate) mod groups;
     pub(crate) mod invariants;
     pub mod liveness;
     mod machine;

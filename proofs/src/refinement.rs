@@ -179,7 +179,7 @@ impl Steps {
     }
 
     /// Marks the call as one of an actor that no specification describes.
-    fn skip(&mut self) -> Verdict {
+    pub(crate) fn skip(&mut self) -> Verdict {
         self.is_unchecked = true;
         Ok(())
     }

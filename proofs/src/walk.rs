@@ -5,6 +5,9 @@
 //! is on, every disk sync can be delayed, and any process may crash any number of times. The
 //! model's safety properties are checked during the run. A walk can find bugs but proves nothing.
 //!
+//! A seed of a ring has a second run, in which clients write in groups and nodes keep promises in
+//! memory. The first has the released actors alone, as they run until all nodes are upgraded.
+//!
 //! The system generated from a seed is a model like any other, named `walk-ring-SEED` or
 //! `walk-chain-SEED`: see [`catalogue::find`](crate::catalogue::find).
 
@@ -81,6 +84,8 @@ pub struct Failure {
     /// Whether replaying the trace in the model checker also violates the property. If not, the
     /// walk and the model disagree, which is a bug in one of them.
     pub is_confirmed: bool,
+    /// Whether this is the seed's run with groups. Its trace is then no path of the named model.
+    pub has_groups: bool,
 }
 
 impl Protocol {
@@ -217,26 +222,37 @@ impl Walk {
             Some((name, _)) => format!("walk-{name}"),
             None => format!("walk-{}-{seed}", self.protocol.name()),
         };
+        let mut has_groups = false;
         let run = || match &self.system {
             Some((_, subject)) => run(subject.clone(), true, seed, self.lacks),
-            None => self.protocol.run(seed, self.lacks),
+            None => {
+                let first = self.protocol.run(seed, self.lacks);
+                match self.protocol.subject(seed) {
+                    Subject::Ring(setup) if first.violation.is_none() && self.lacks.is_none() => {
+                        has_groups = true;
+                        let second = ring::groups::walked(&setup, None).run(SeededRng::new(!seed));
+                        Run {
+                            steps: first.steps + second.steps,
+                            violation: second.violation,
+                            ..first
+                        }
+                    }
+                    _ => first,
+                }
+            }
         };
-        match catch_unwind(AssertUnwindSafe(run)) {
-            Ok(mut run) => {
-                let failure = run.violation.take().map(|(property, trace, is_confirmed)| Failure {
-                    seed,
-                    model,
-                    property,
-                    trace,
-                    is_confirmed,
-                });
-                (run, failure)
-            }
-            Err(_) => {
-                let trace = Trace { steps: Vec::new(), path: "0".to_string() };
-                let (property, is_confirmed) = ("no panic", true);
-                (Run::default(), Some(Failure { seed, model, property, trace, is_confirmed }))
-            }
-        }
+        let mut run = catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| {
+            let trace = Trace { steps: Vec::new(), path: "0".to_string() };
+            Run { violation: Some(("no panic", trace, true)), ..Run::default() }
+        });
+        let failure = run.violation.take().map(|(property, trace, is_confirmed)| Failure {
+            seed,
+            model,
+            property,
+            trace,
+            is_confirmed,
+            has_groups,
+        });
+        (run, failure)
     }
 }

@@ -118,6 +118,12 @@ pub trait Traced: Sized {
         false
     }
 
+    /// Returns the digests of a message's parts, if the driver's shaper may deliver those apart.
+    #[doc(hidden)]
+    fn parts(_msg: &Self::Msg) -> Option<Vec<u64>> {
+        None
+    }
+
     /// Returns whether the driver's shaper may postpone this timer, so that it is never overdue.
     #[doc(hidden)]
     fn may_be_postponed(_timer: Self::Timer) -> bool {

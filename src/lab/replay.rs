@@ -1,7 +1,7 @@
 //! Replays nodes' traces, and checks each step against the specifications.
 
 use chainring::config;
-use chainring::node::trace::{self, ChainNode, Replayed, RingNode, Watcher};
+use chainring::node::trace::{self, ChainNode, GroupingNode, Replayed, Watcher};
 use chainring_proofs::coverage::{self, Classified, Kind};
 use chainring_proofs::refinement::{self, Call, Event, Mapping, Tally};
 use chainring_proofs::walk::Protocol;
@@ -37,7 +37,7 @@ pub fn replay_with_coverage(files: &[PathBuf]) -> Result<(Replayed, Option<Tally
 
 fn check(files: &[PathBuf]) -> Result<(Replayed, Found), String> {
     let mut check = Check::default();
-    let replayed = trace::watch(files, &mut check).map_err(|error| error.to_string())?;
+    let replayed = trace::watch_groups(files, &mut check).map_err(|error| error.to_string())?;
     check.found.failure.take().map_or(Ok((replayed, check.found)), Err)
 }
 
@@ -45,7 +45,7 @@ fn check(files: &[PathBuf]) -> Result<(Replayed, Found), String> {
 #[derive(Default)]
 struct Check {
     chain: HashMap<Id, (u32, ChainNode)>,
-    ring: HashMap<Id, (u32, RingNode)>,
+    ring: HashMap<Id, (u32, GroupingNode)>,
     found: Found,
 }
 
@@ -103,12 +103,12 @@ impl Watcher<ChainNode> for Check {
     }
 }
 
-impl Watcher<RingNode> for Check {
-    fn starts(&mut self, node: u32, id: Id, actor: &RingNode) {
+impl Watcher<GroupingNode> for Check {
+    fn starts(&mut self, node: u32, id: Id, actor: &GroupingNode) {
         self.ring.insert(id, (node, actor.clone()));
     }
 
-    fn sees(&mut self, step: &Step<'_, RingNode>, before: &<RingNode as Actor>::State) {
-        self.found.check(&self.ring[&step.id], step, before, refinement::ring::map);
+    fn sees(&mut self, step: &Step<'_, GroupingNode>, before: &<GroupingNode as Actor>::State) {
+        self.found.check(&self.ring[&step.id], step, before, refinement::ring::map_groups);
     }
 }

@@ -1,7 +1,12 @@
-//! Reads of many keys, which travel between a ring's nodes in groups.
+//! Reads and writes of many keys, which travel between a ring's nodes in groups.
 
 use super::deletes::info;
 use crate::harness::{Cluster, Protocol, answer, eventually};
+use chainring_model::ring::{Ballot, Key, Memory, Row};
+use chainring_model::store::Store;
+use chainring_runtime::disk::Disks;
+use chainring_runtime::journal::{Journal, JournalOptions};
+use chainring_runtime::store::{LmdbDisk, LmdbOptions, whose};
 use redis::Commands;
 
 /// More keys than one group takes.
@@ -68,13 +73,83 @@ fn a_key_that_has_expired_is_not_read_in_a_group() {
     assert_eq!(found, [values(0)[2].clone(), None, values(0)[3].clone()]);
 }
 
+/// Increments every key once, and returns which increments were acknowledged, with their results.
+fn increment_all(mut connection: impl redis::ConnectionLike) -> Vec<Option<u64>> {
+    let mut pipeline = redis::pipe();
+    keys().iter().for_each(|key| _ = pipeline.incr(key, 1));
+    let replies = pipeline.ignore_errors().query::<Vec<redis::Value>>(&mut connection);
+    let number = |it| if let redis::Value::Int(number) = it { Some(number as u64) } else { None };
+    replies.expect("the client's node runs").into_iter().map(number).collect()
+}
+
+/// Two nodes compete for every key, while the third loses its promises in crashes.
+#[test]
+fn groups_write_each_key_once_while_a_replica_crashes() {
+    let mut cluster = Cluster::of(Protocol::Ring, 3);
+    cluster.until_newest_level();
+    let mut results = vec![Vec::new(); KEYS];
+    let mut rounds = 0;
+    eventually("all keys were written in groups several times", || {
+        rounds += 1;
+        let writers = [0, 1].map(|node| cluster.connect(node));
+        let writers = writers.map(|connection| std::thread::spawn(|| increment_all(connection)));
+        cluster.kill(2);
+        cluster.restart(2);
+        for replies in writers.map(|writer| writer.join().unwrap()) {
+            results.iter_mut().zip(replies).for_each(|(all, reply)| all.extend(reply));
+        }
+        info(&cluster, 0, "keys_written_in_groups") >= 4 * KEYS as u64
+    });
+    let counts: Vec<u64> = answer(|| cluster.connect(2).mget(keys()));
+    for (mut results, count) in results.into_iter().zip(counts) {
+        results.sort();
+        assert!(!results.is_empty() && results.is_sorted_by(|one, next| one < next), "{results:?}");
+        assert!(results.last() <= Some(&count) && count <= 2 * rounds, "{results:?}, {count}");
+    }
+}
+
+/// Returns the fence with which a node that is not running would start.
+fn fence(cluster: &Cluster, node: usize) -> Option<Ballot> {
+    let node = cluster.dir.path().join(format!("node-{}", node + 1));
+    let disks = ["replica", "coordinator", "member", "gateway"].map(|actor| {
+        let (number, kind) = whose(&node.join(actor)).unwrap();
+        LmdbDisk::<Key, Row>::open(&node.join(actor), number, &kind, LmdbOptions::default())
+            .unwrap()
+    });
+    let journal = Journal::open(&node.join("journal"), disks.into(), JournalOptions::default());
+    let mut journal = journal.unwrap();
+    let store = journal.load(0).unwrap().unwrap();
+    Memory::ceiling_in(|key| store.get(key))
+}
+
+#[test]
+fn only_a_crash_leaves_a_fence() {
+    let mut cluster = Cluster::of(Protocol::Ring, 3);
+    cluster.until_newest_level();
+    for node in [0, 2] {
+        eventually("keys are written in groups", || {
+            write(&cluster, node, 0);
+            info(&cluster, node, "keys_written_in_groups") > 0
+        });
+    }
+    cluster.kill(2);
+    cluster.stop();
+    assert_eq!(fence(&cluster, 0), Some(Ballot::default()));
+    assert!(fence(&cluster, 2) > Some(Ballot::default()));
+}
+
 #[cfg(feature = "lab")]
 #[test]
-fn the_votes_on_a_group_replay_as_reads_of_its_keys() {
+fn groups_and_a_lost_promise_replay_as_steps_of_the_specification() {
     let mut cluster = Cluster::traced(Protocol::Ring, 3);
     cluster.until_newest_level();
     write(&cluster, 0, 0);
     reads(&cluster, 1, 0);
+    // A refused write leaves a promise in memory.
+    assert!(!answer(|| cluster.connect(0).set_nx::<_, _, bool>("key:2", "v")));
+    cluster.kill(2);
+    cluster.restart(2);
+    write(&cluster, 2, 2);
     cluster.stop();
     let traces = (0..3).map(|node| cluster.trace_file(node));
     let out = crate::harness::output(crate::harness::chainring().arg("replay").args(traces));

@@ -3,10 +3,11 @@
 use super::*;
 use crate::chain::audit::{self, Auditor, AuditorState, Finding};
 use crate::chain::{ChainActor, ChainState, Key, Msg, Replica, Row, Timeouts, View};
-use crate::kv::OpId;
+use crate::kv::{Op, OpId};
 use crate::nested::lift;
-use crate::ring::group::{KeyVote, MAX_KEYS, MAX_VALUE_BYTES};
-use crate::ring::{self, Ballot};
+use crate::ring::group::{KeyPromise, KeyVote, MAX_KEYS, MAX_VALUE_BYTES};
+use crate::ring::msg::Prepare;
+use crate::ring::{self, Ballot, Content};
 use crate::store::MapStore;
 use stateright::actor::{Actor, ActorModel, Id, Network, Out};
 use stateright::{Checker, Expectation, Model};
@@ -72,13 +73,6 @@ impl Actor for Member {
                 *replica = part.into_owned();
                 lift(nested, out, Packet::Released, identity, identity);
             }
-            Packet::Extension(
-                Extension::Busy
-                | Extension::Backlog
-                | Extension::Executing { .. }
-                | Extension::ReadKeys(_)
-                | Extension::Votes(_),
-            ) => {}
             Packet::Extension(Extension::AuditQuestion { round, .. }) => {
                 let digests = vec![Some(self.digest)];
                 self.send(&[src], Extension::AuditAnswer { round, digests }, out);
@@ -89,6 +83,7 @@ impl Actor for Member {
                     out.send(id, Packet::Released(audit::resync(1)));
                 }
             }
+            Packet::Extension(_) => {}
         }
     }
 }
@@ -132,7 +127,13 @@ fn the_list_has_the_number_and_the_size_of_each_message() {
     let id = OpId { gateway: usize::MAX.into(), incarnation: u32::MAX, lane: u32::MAX, seq: most };
     let accepted = Ballot { epoch: most, n: most, gateway: id.gateway, incarnation: u32::MAX };
     let vote = KeyVote { accepted, voted: true, value: Some(vec![0; MAX_VALUE_BYTES].into()) };
-    let keys = vec![(vec![0; ring::MAX_KEY_BYTES].into(), true); MAX_KEYS];
+    let (name, ballot) = (crate::kv::Key::from(vec![0; ring::MAX_KEY_BYTES]), accepted);
+    let keys = vec![(name.clone(), true); MAX_KEYS];
+    let content = Content { version: most, value: vote.value.clone(), recent: Vec::new() };
+    let op = Op::Put(vec![0; 4 << 10].into());
+    let prepare = Prepare { id, key: name.clone(), ballot };
+    let promise = KeyPromise { id, ballot, accepted, voted: true, content: Some(content.clone()) };
+    let accept = Accept { id, key: name.clone(), ballot, content, rider: Some(ballot) };
     let largest: [_; LIST.len()] = [
         Extension::AuditQuestion {
             epoch: most,
@@ -147,6 +148,16 @@ fn the_list_has_the_number_and_the_size_of_each_message() {
         Extension::Executing { command: Some(most) },
         Extension::ReadKeys(ReadKeys { epoch: most, id, keys }),
         Extension::Votes(Votes { id, votes: vec![Some(vote); MAX_KEYS] }),
+        Extension::InvokeKeys(vec![Invoke { id, key: name, op }; MAX_KEYS]),
+        Extension::PrepareKeys(vec![KeyPrepare { prepare, known: Some(ballot) }; MAX_KEYS]),
+        Extension::PromiseKeys(PromiseKeys {
+            promises: vec![promise; MAX_KEYS],
+            ..Default::default()
+        }),
+        Extension::AcceptKeys(vec![accept; MAX_KEYS]),
+        Extension::AcceptedKeys(vec![Accepted { id, ballot }; MAX_KEYS]),
+        Extension::Synced,
+        Extension::Stopping,
     ];
     for (msg, listed) in largest.into_iter().zip(LIST) {
         assert_eq!(msg.listed(), listed);

@@ -1,5 +1,6 @@
 //! An enum of all ring actors, since the checker and the runtime need a single actor type.
 
+use super::node::memory::Memory;
 use super::{
     Gateway, GatewayState, Key, Msg, Node, NodeState, Oracle, OracleState, Report, Row, Script,
     ScriptState, Timer, View,
@@ -111,7 +112,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Actor for RingActor<S, M> {
     ) {
         match self {
             RingActor::Node(node) => {
-                with_part!(state, RingState::Node, |part| node.on_msg(id, part, src, msg, out));
+                // The released actor has no ceiling, and so saves each promise.
+                let memory = &mut Memory::default();
+                with_part!(state, RingState::Node, |part| {
+                    node.on_msg(id, (part, memory), src, msg, out)
+                });
             }
             RingActor::Gateway(gateway) => {
                 with_part!(state, RingState::Gateway, |part| gateway
@@ -151,7 +156,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Actor for RingActor<S, M> {
     ) {
         match self {
             RingActor::Node(node) => {
-                with_part!(state, RingState::Node, |part| node.on_timeout(id, part, timer, out));
+                let memory = &mut Memory::default();
+                with_part!(state, RingState::Node, |part| {
+                    node.on_timeout(id, (part, memory), timer, out)
+                });
             }
             RingActor::Gateway(gateway) => {
                 with_part!(state, RingState::Gateway, |part| gateway

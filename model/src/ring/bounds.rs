@@ -19,7 +19,7 @@ const BEYOND: u64 = u64::MAX / 2;
 pub(super) const SHOWN: usize = 1024;
 
 /// Tells whether a message is well formed, so that a correct actor could have sent it.
-pub(super) fn is_believable(msg: &Msg) -> bool {
+pub(crate) fn is_believable(msg: &Msg) -> bool {
     match msg {
         Msg::Read(Read { key, .. }) | Msg::Behind(Behind { key, .. }) => fits(key),
         Msg::Compare(Compare { slice, .. }) => is_slice(slice),
@@ -77,7 +77,7 @@ pub(super) fn is_believable(msg: &Msg) -> bool {
     }
 }
 
-pub(super) fn fits(key: &kv::Key) -> bool {
+pub(crate) fn fits(key: &kv::Key) -> bool {
     key.len() <= MAX_KEY_BYTES
 }
 

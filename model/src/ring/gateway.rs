@@ -215,7 +215,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         RingState::Gateway(GatewayState { store, incarnation, view, n: 0, lanes, kept })
     }
 
-    pub(super) fn on_msg(
+    pub(crate) fn on_msg(
         &self,
         id: Id,
         state: &mut Cow<'_, GatewayState<S>>,
@@ -607,7 +607,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    pub(super) fn on_timeout(
+    pub(crate) fn on_timeout(
         &self,
         id: Id,
         state: &mut Cow<'_, GatewayState<S>>,
@@ -739,7 +739,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 
     /// Sends the current phase's request to the replicas that have not answered, and sets the
     /// resend timer.
-    fn ask(&self, state: &GatewayState<S>, id: OpId, out: &mut Out<RingActor<S, M>>) {
+    pub(crate) fn ask(&self, state: &GatewayState<S>, id: OpId, out: &mut Out<RingActor<S, M>>) {
         let Some(pending) = state.pending(&id) else { return };
         let key = || pending.key.clone();
         let epoch = state.view.epoch;

@@ -1,4 +1,5 @@
-//! Reads of many keys in one exchange with each replica.
+//! Reads of many keys in one exchange with each replica. `group/writes.rs` has the same for writes,
+//! and [`Grouping`](crate::grouping::Grouping) is the actor that handles both.
 //!
 //! Each key of a *group* is read by the rule of a [single read](super#one-read): its value is
 //! chosen and current if a majority of its replicas votes for one ballot. The keys only share their
@@ -16,6 +17,10 @@
 //! ballots differ, if the value is large, if the epoch is over, or if the answers are late.
 //! In a joint view all keys do.
 
+mod writes;
+
+pub use writes::{KeyPrepare, KeyPromise, PromiseKeys};
+
 use super::place::position;
 use super::{Ballot, View};
 use crate::kv::{self, OpId, Value};
@@ -26,7 +31,7 @@ use std::collections::BTreeMap;
 /// Maximum number of keys in a group.
 pub const MAX_KEYS: usize = 256;
 
-/// Maximum size of a value in an answer.
+/// Maximum size of a value in a group's message.
 pub const MAX_VALUE_BYTES: usize = 8 << 10;
 
 /// A client's request to a replica for its votes on several keys.

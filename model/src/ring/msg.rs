@@ -162,7 +162,7 @@ pub struct Prepare {
     pub ballot: Ballot,
 }
 
-/// A replica's promise to accept no lower ballot. It is saved before it is sent.
+/// A replica's promise to accept no lower ballot, which outlasts a crash.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Promise {
     /// Id of the operation that is answered.

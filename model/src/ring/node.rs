@@ -2,10 +2,12 @@
 //!
 //! Each handler checks its guards first, and saves before it answers. In `node/`, `fetch` copies
 //! ranges to a new replica, `sweep` purges tombstones, and `list` lists keys. `repair` and
-//! `rewrite` restore missed writes, and `rescue` reads the data of a lone survivor.
+//! `rewrite` restore missed writes, and `rescue` reads the data of a lone survivor. `groups`
+//! answers for many keys at once, and `memory` keeps promises without saving them.
 
 mod fetch;
 mod list;
+pub(super) mod memory;
 mod mutants;
 mod repair;
 mod rescue;
@@ -14,8 +16,8 @@ mod sweep;
 
 pub use fetch::SPANS;
 
-use super::bounds::{fits, is_believable};
-use super::group::{self, KeyVote, ReadKeys, Votes};
+use super::bounds::is_believable;
+use super::group::KeyVote;
 use super::place::position;
 use super::{
     Ballot, Floors, Key, Msg, Register, Report, RingActor, RingState, Row, Timeouts, Timer,
@@ -30,6 +32,7 @@ use crate::ring::msg::{
     Promise, Read, Refuse, Rows, Scan, Sweep, Vote, Want,
 };
 use crate::store::Store;
+use memory::{Memory, Rule::AcceptFenced};
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -183,10 +186,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         RingState::Node(state)
     }
 
-    pub(super) fn on_msg(
+    pub(crate) fn on_msg(
         &self,
         id: Id,
-        state: &mut Cow<'_, NodeState<S>>,
+        (state, memory): (&mut Cow<'_, NodeState<S>>, &mut Memory),
         src: Id,
         msg: Msg,
         out: &mut Out<RingActor<S, M>>,
@@ -199,17 +202,20 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
                 matches!(msg, Msg::Held(_) | Msg::Rows(_) | Msg::Compared(_) | Msg::Copies(_));
             return self.on_other_epoch(state, src, epoch, is_answer, out);
         }
+        if uses_stored_promises(&msg, state.view.epoch) {
+            memory.write_back(state, out);
+        }
         match msg {
             Msg::Read(read) => self.on_read(id, state, src, read, out),
-            Msg::Prepare(prepare) => self.on_prepare(id, state, src, prepare, out),
-            Msg::Accept(accept) => self.on_accept(id, state, src, accept, out),
-            Msg::Sweep(sweep) => self.on_sweep(id, state, src, sweep, out),
-            Msg::Held(held) => self.on_held(id, state, src, held, out),
+            Msg::Prepare(prepare) => self.on_prepare(id, (state, memory), src, prepare, out),
+            Msg::Accept(accept) => self.on_accept(id, (state, memory), src, accept, out),
+            Msg::Sweep(sweep) => self.on_sweep(id, (state, memory), src, sweep, out),
+            Msg::Held(held) => self.on_held(id, (state, memory), src, held, out),
             Msg::Belong(belong) => self.on_belong(id, state, belong, out),
             Msg::Views(msg) => self.on_views(id, state, src, msg, out),
             Msg::Fetch(fetch) => self.on_fetch(id, state, src, fetch, out),
             Msg::Rows(rows) => self.on_rows(id, state, src, rows, out),
-            Msg::Scan(scan) => self.on_scan(id, state, src, scan, out),
+            Msg::Scan(scan) => self.on_scan(id, (state, memory), src, scan, out),
             Msg::Compare(compare) => self.on_compare(id, state, src, compare, out),
             Msg::Compared(compared) => {
                 self.rewrite_below_floor(state, &compared, out);
@@ -291,29 +297,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Answers the reads of a group. In another epoch it votes on no key, and the reads of single
-    /// keys then spread the newer view.
-    pub(crate) fn on_read_keys(
-        &self,
-        id: Id,
-        state: &NodeState<S>,
-        ReadKeys { epoch, id: group, keys }: ReadKeys,
-    ) -> Option<Votes> {
-        if keys.len() > group::MAX_KEYS || !keys.iter().all(|(key, _)| fits(key)) {
-            return None;
-        }
-        let is_current = epoch == state.view.epoch || !self.keeps(Mechanism::RingEpochCheck);
-        let vote = |(key, wants_value): (kv::Key, bool)| {
-            let mut vote = self.vote(id, state, &key)?;
-            vote.value.take_if(|_| !wants_value);
-            Some(vote).filter(|it| it.value.iter().all(|it| it.weight() <= group::MAX_VALUE_BYTES))
-        };
-        let votes = if is_current { keys.into_iter().map(vote).collect() } else { Vec::new() };
-        Some(Votes { id: group, votes })
-    }
-
     /// Returns what a read sees of a key, if this node serves it.
-    fn vote(&self, id: Id, state: &NodeState<S>, key: &kv::Key) -> Option<KeyVote> {
+    pub(crate) fn vote(&self, id: Id, state: &NodeState<S>, key: &kv::Key) -> Option<KeyVote> {
         let at = position(key);
         if !self.serves(id, state, at) {
             return None;
@@ -327,7 +312,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     fn on_prepare(
         &self,
         id: Id,
-        state: &mut Cow<'_, NodeState<S>>,
+        (state, memory): (&mut Cow<'_, NodeState<S>>, &mut Memory),
         src: Id,
         Prepare { id: op_id, key, ballot }: Prepare,
         out: &mut Out<RingActor<S, M>>,
@@ -336,19 +321,18 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if !self.serves(id, state, at) {
             return;
         }
-        let (mut register, is_missing) = state.find(at, &key);
-        if let Some(promised) = self.outranks(&register, is_missing, ballot) {
+        let (register, is_missing) = memory.find(state, at, &key);
+        let bound = memory.bound(&register, AcceptFenced);
+        if let Some(promised) = self.outranks(bound, is_missing, ballot) {
             return out.send(src, Msg::Refuse(Refuse { id: op_id, ballot, promised }));
         }
-        let Register { accepted, voted, ref content, .. } = register;
+        let Register { accepted, voted, ref content, .. } = *register;
         let voted = voted || !self.keeps(Mechanism::CopyIsNoVote);
         let content = content.clone();
         if register.promised != ballot {
             let outbid = self.timeouts.keep.and(register.outbid_by(ballot));
-            register.promised = ballot;
-            let state = state.to_mut();
-            replace(&mut state.store, at, key.clone(), register.is_tombstone(), register);
-            out.save(state.store.clone());
+            let register = Register { promised: ballot, ..register.into_owned() };
+            memory.promise(state, (at, key.clone()), (register, is_missing), out);
             if let Some(rider) = outbid {
                 out.send(rider.gateway, Msg::Outbid(Outbid { key, rider }));
             }
@@ -360,7 +344,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     fn on_accept(
         &self,
         id: Id,
-        state: &mut Cow<'_, NodeState<S>>,
+        (state, memory): (&mut Cow<'_, NodeState<S>>, &mut Memory),
         src: Id,
         Accept { id: op_id, key, ballot, content, rider }: Accept,
         out: &mut Out<RingActor<S, M>>,
@@ -369,7 +353,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if !self.serves(id, state, at) {
             return;
         }
-        let (register, is_missing) = state.find(at, &key);
+        let (register, is_missing) = memory.find(state, at, &key);
         let accepted = Msg::Accepted(Accepted { id: op_id, ballot });
         let rider = rider.filter(|_| self.keeps(Mechanism::RiderPromised));
         let promised = register.promised.max(ballot).max(rider.unwrap_or(ballot));
@@ -379,15 +363,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if register.accepted == ballot && register.voted && register.promised == promised {
             return out.send(src, accepted);
         }
-        let higher = self.outranks(&register, is_missing, ballot);
+        let higher = self.outranks(memory.bound(&register, AcceptFenced), is_missing, ballot);
         if let Some(promised) = higher
             && (self.keeps(Mechanism::PromiseKept) || ballot < register.accepted)
         {
             return out.send(src, Msg::Refuse(Refuse { id: op_id, ballot, promised }));
         }
-        let state = state.to_mut();
+        let (state, was_tombstone) = (state.to_mut(), register.is_tombstone());
         let vote = Register { promised, accepted: ballot, voted: true, content };
-        replace(&mut state.store, at, key, register.is_tombstone(), vote);
+        memory.accept(at, &key);
+        replace(&mut state.store, at, key, was_tombstone, vote);
         out.save(state.store.clone());
         out.send(src, accepted);
     }
@@ -462,15 +447,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.set_timer(Timer::Follow, self.timeouts.follow.clone());
     }
 
-    pub(super) fn on_timeout(
+    pub(crate) fn on_timeout(
         &self,
         id: Id,
-        state: &mut Cow<'_, NodeState<S>>,
+        (state, memory): (&mut Cow<'_, NodeState<S>>, &mut Memory),
         timer: &Timer,
         out: &mut Out<RingActor<S, M>>,
     ) {
         match timer {
-            Timer::Sweep => self.on_sweep_timer(id, state, out),
+            Timer::Sweep => self.on_sweep_timer(id, (state, memory), out),
             Timer::Repair => self.on_repair_timer(id, state, out),
             Timer::Follow if self.keeps(Mechanism::NodesFollow) => {
                 self.follow(id, state, out);
@@ -503,10 +488,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// Returns the promised ballot that forces `ballot` to be refused, if any. A missing register
     /// also refuses the highest purged ballot itself, so that a duplicate message cannot restore a
     /// purged key.
-    fn outranks(&self, register: &Register, is_missing: bool, ballot: Ballot) -> Option<Ballot> {
+    fn outranks(&self, promised: Ballot, is_missing: bool, ballot: Ballot) -> Option<Ballot> {
         let with_epoch = self.keeps(Mechanism::BallotEpoch);
         let rank = |ballot: Ballot| if with_epoch { ballot } else { Ballot { epoch: 0, ..ballot } };
-        let promised = register.promised;
         let is_equal = promised == ballot && is_missing;
         (rank(promised) > rank(ballot) || is_equal).then_some(promised)
     }
@@ -591,6 +575,15 @@ fn forget_promises<S: Store<Key, Row>>(store: &mut S) {
             let promised = register.accepted;
             store.put(key, Row::Register(Register { promised, ..register }));
         }
+    }
+}
+
+/// Tells whether a message's handler reads promises from the store, or replaces registers there.
+fn uses_stored_promises(msg: &Msg, epoch: u64) -> bool {
+    match msg {
+        Msg::Views(coordinator::Msg::Install(Install { view })) => epoch < view.epoch,
+        Msg::Sweep(_) | Msg::Held(_) | Msg::Rows(_) | Msg::Copies(_) | Msg::Scan(_) => true,
+        _ => false,
     }
 }
 

@@ -8,10 +8,13 @@
 //!
 //! A node therefore holds the promises for an absent key until all replicas have answered, and
 //! gives its gateway the highest first. It does not wait for a replica that is dead or distant.
+//! In a group the first promise passes, since the gateway may wait for it before it asks further.
 //! This only delays and reorders messages, so safety does not depend on it.
 
+use super::group::KeyPromise;
 use super::place::position;
-use super::{Ballot, Msg, Pending, Phase, RingState, View};
+use super::{Ballot, Content, Msg, Pending, Phase, RingState, View};
+use crate::kv::OpId;
 use stateright::actor::Id;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -44,27 +47,50 @@ struct Absent<'a> {
     version: u64,
     view: &'a View,
     position: u64,
+    /// The replicas whose promises the gateway has already.
+    counted: &'a BTreeSet<Id>,
 }
 
 impl<'a> Arrival<'a> {
     /// Describes a message for an actor in this state, if it is a promise or a refusal.
     pub fn of<S>(state: &'a RingState<S>, msg: &Msg) -> Option<Self> {
-        let (gateway, promise) = match (state, msg) {
-            (RingState::Gateway(gateway), Msg::Promise(promise)) => (gateway, promise),
-            (_, Msg::Refuse(it)) => return Some(Arrival { ballot: it.ballot, absent: None }),
-            _ => return None,
-        };
-        let absent = match gateway.pending(&promise.id) {
-            Some(Pending { key, phase: Phase::Preparing { ballot, promised, .. }, .. })
-                if (*ballot, promise.accepted, promised.len())
-                    == (promise.ballot, Ballot::default(), 0) =>
-            {
-                let (version, view) = (promise.content.version, &gateway.view);
-                Some(Absent { version, view, position: position(key) })
+        match msg {
+            Msg::Promise(it) => Self::of_promise(state, it.id, it.ballot, it.accepted, &it.content),
+            Msg::Refuse(it) => Some(Arrival { ballot: it.ballot, absent: None }),
+            _ => None,
+        }
+    }
+
+    /// Describes a promise in a group.
+    pub(crate) fn in_group<S>(state: &'a RingState<S>, promise: &KeyPromise) -> Self {
+        let KeyPromise { id, ballot, accepted, content, .. } = promise;
+        let arrival = content
+            .as_ref()
+            .and_then(|content| Self::of_promise(state, *id, *ballot, *accepted, content));
+        let absent = arrival.and_then(|it| it.absent).filter(|it| !it.counted.is_empty());
+        Arrival { ballot: *ballot, absent }
+    }
+
+    fn of_promise<S>(
+        state: &'a RingState<S>,
+        id: OpId,
+        of: Ballot,
+        shown: Ballot,
+        Content { version, .. }: &Content,
+    ) -> Option<Self> {
+        let RingState::Gateway(gateway) = state else { return None };
+        let absent = match (shown == Ballot::default()).then(|| gateway.pending(&id)).flatten() {
+            Some(Pending {
+                key,
+                phase: Phase::Preparing { ballot, promised, accepted, .. },
+                ..
+            }) if (*ballot, *accepted) == (of, shown) => {
+                let (version, view) = (*version, &gateway.view);
+                Some(Absent { version, view, position: position(key), counted: promised })
             }
             _ => None,
         };
-        Some(Arrival { ballot: promise.ballot, absent })
+        Some(Arrival { ballot: of, absent })
     }
 }
 
@@ -111,7 +137,7 @@ impl<T> Promises<T> {
     pub fn hold(&mut self, src: Id, arrival: Arrival<'_>, msg: T, now: Duration) -> Option<T> {
         let Arrival { ballot, absent } = arrival;
         self.time(src, ballot, absent.is_some(), now);
-        let Some(Absent { version, view, position }) = absent else {
+        let Some(Absent { version, view, position, counted }) = absent else {
             self.finish(ballot);
             return Some(msg);
         };
@@ -122,10 +148,10 @@ impl<T> Promises<T> {
             end: now,
         });
         attempt.held.insert(src, (version, msg));
-        attempt.missing.remove(&src);
+        attempt.missing.retain(|id| *id != src && !counted.contains(id));
         if attempt.quorum.is_none() {
-            attempt.quorum =
-                view.is_quorum(position, |id| attempt.held.contains_key(&id)).then_some(now);
+            let has_promised = |id| !attempt.missing.contains(&id);
+            attempt.quorum = view.is_quorum(position, has_promised).then_some(now);
             self.ends.remove(&(attempt.end, ballot));
             // Without a quorum the gateway could do nothing, so a longer wait costs nothing.
             attempt.end = now + attempt.quorum.map_or(PATIENCE + self.round_trip, |_| MAX_WAIT);

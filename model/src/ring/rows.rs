@@ -20,7 +20,8 @@ pub enum Key {
     View,
     /// The ballot and the version assumed for missing registers; holds a [`Row::Floors`].
     Floors,
-    /// The number of starts of the gateway; holds a [`Row::Incarnation`].
+    /// The number of starts of the gateway; holds a [`Row::Incarnation`]. At a replica that keeps
+    /// promises in memory it holds a [`Row::Floors`], with the ceiling of those promises.
     Started,
     /// The operator's last order to join or leave the ring, if any; holds a [`Row::Wanted`].
     Wanted,

@@ -1,17 +1,20 @@
 //! Fits a ring's retries, backoff and state transfers to its links.
 
+mod regroup;
+
 use super::backoff::Backoff;
 use super::link::{LONG, Network, ballot_end};
 use super::pages::Pages;
 use super::turns::Turns;
 use super::{Incoming, Shaping};
 use crate::coordinator;
-use crate::extension::Packet;
+use crate::extension::{Extension, Packet};
+use crate::grouping::GroupingState;
 use crate::kv::Key;
-use crate::ring::msg::{Accept, Prepare};
+use crate::ring::msg::{Accept, Invoke, Prepare};
 use crate::ring::place::position;
-use crate::ring::promises::{Arrival, Promises};
 use crate::ring::{Msg, RingState, SPANS, Timer};
+use regroup::HeldPromises;
 use stateright::actor::{Envelope, Id};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -26,23 +29,16 @@ type Cursor = Option<(u64, Key)>;
 type Held = Incoming<Packet<Msg>>;
 
 /// The state of a ring's [`Shaping`].
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct RingShaping {
     backoff: Backoff,
-    promises: Promises<Held>,
+    promises: HeldPromises,
     turns: Turns,
     /// The writes that wait for their turn, by the time of their next check and their request slot.
     /// Each has the time at which it arrived.
     writes: BTreeMap<(Duration, u32), (Duration, Held)>,
     /// The pages on their way, by epoch, newcomer and token range.
     pages: BTreeMap<(u64, Id, u64), Pages<Cursor>>,
-}
-
-impl Default for RingShaping {
-    fn default() -> Self {
-        let (backoff, turns, writes, pages) = Default::default();
-        RingShaping { backoff, promises: Promises::new(None), turns, writes, pages }
-    }
 }
 
 impl RingShaping {
@@ -54,26 +50,72 @@ impl RingShaping {
         now: Duration,
     ) -> Option<Held> {
         if let Some(Msg::Invoke(invoke)) = sent.msg.released()
-            && let Some(turn) = self.turns.turn(&invoke.key, sent.dst, network, now)
-            && turn.min(arrived + MAX_WAIT) > now
+            && let Some(turn) = self.later_turn(invoke, sent.dst, network, now)
+            && arrived + MAX_WAIT > now
         {
             self.writes.insert((turn, invoke.id.lane), (arrived, sent));
             return None;
         }
         Some(sent)
     }
+
+    fn later_turn(
+        &self,
+        invoke: &Invoke,
+        gateway: Id,
+        network: &impl Network,
+        now: Duration,
+    ) -> Option<Duration> {
+        self.turns.turn(&invoke.key, gateway, network, now).filter(|turn| *turn > now)
+    }
+
+    /// Treats each key of a group like a single one. A write that has to wait leaves its group.
+    fn shape_group(
+        &mut self,
+        Envelope { src, dst, msg }: Envelope<&mut Extension>,
+        network: &impl Network,
+        now: Duration,
+    ) {
+        match msg {
+            _ if network.farthest() < LONG => {}
+            Extension::PrepareKeys(prepares) => {
+                for Prepare { key, ballot, .. } in prepares.iter().map(|it| &it.prepare) {
+                    self.turns.note(key, *ballot, false, now);
+                }
+            }
+            Extension::AcceptKeys(accepts) => {
+                accepts.iter().for_each(|it| self.turns.note(&it.key, it.ballot, true, now));
+            }
+            Extension::InvokeKeys(invokes) => invokes.retain(|invoke| {
+                let Some(turn) = self.later_turn(invoke, dst, network, now) else { return true };
+                let msg = Box::new(Packet::Released(Msg::Invoke(invoke.clone())));
+                self.writes.insert((turn, invoke.id.lane), (now, Envelope { src, dst, msg }));
+                false
+            }),
+            _ => {}
+        }
+    }
 }
 
-impl<S> Shaping<RingState<S>, Packet<Msg>, Timer> for RingShaping {
+impl<S> Shaping<GroupingState<S>, Packet<Msg>, Timer> for RingShaping {
     #[inline]
     fn hold(
         &mut self,
-        state: &RingState<S>,
-        sent: Held,
+        GroupingState { ring: state, .. }: &GroupingState<S>,
+        mut sent: Held,
         network: &impl Network,
         now: Duration,
     ) -> Option<Box<Packet<Msg>>> {
-        let Some(msg) = sent.msg.released() else { return Some(sent.msg) };
+        let msg = match &mut *sent.msg {
+            Packet::Released(msg) => &*msg,
+            Packet::Extension(Extension::PromiseKeys(_)) => {
+                return self.promises.hold(state, sent, network.farthest(), now);
+            }
+            Packet::Extension(msg) => {
+                self.shape_group(Envelope { src: sent.src, dst: sent.dst, msg }, network, now);
+                return Some(sent.msg);
+            }
+        };
         match msg {
             Msg::Prepare(Prepare { key, ballot, .. }) | Msg::Accept(Accept { key, ballot, .. })
                 if network.farthest() >= LONG =>
@@ -89,11 +131,10 @@ impl<S> Shaping<RingState<S>, Packet<Msg>, Timer> for RingShaping {
                 let pages = self.pages.get_mut(&(fetch.epoch, sent.src, fetch.span.upto));
                 pages.is_none_or(|it| it.on_request(&fetch.after, link, now)).then_some(sent.msg)
             }
-            msg => {
-                let Some(arrival) = Arrival::of(state, msg) else { return Some(sent.msg) };
-                self.promises.round_trip = network.farthest();
-                self.promises.hold(sent.src, arrival, sent, now).map(|sent| sent.msg)
+            Msg::Promise(_) | Msg::Refuse(_) => {
+                self.promises.hold(state, sent, network.farthest(), now)
             }
+            _ => Some(sent.msg),
         }
     }
 
@@ -110,7 +151,7 @@ impl<S> Shaping<RingState<S>, Packet<Msg>, Timer> for RingShaping {
     #[inline]
     fn release<'a>(
         &mut self,
-        _: &dyn Fn(Id) -> Option<&'a RingState<S>>,
+        _: &dyn Fn(Id) -> Option<&'a GroupingState<S>>,
         network: &impl Network,
         now: Duration,
     ) -> Option<Held> {
@@ -129,7 +170,7 @@ impl<S> Shaping<RingState<S>, Packet<Msg>, Timer> for RingShaping {
 
     fn postpone(
         &mut self,
-        (id, state): (Id, &RingState<S>),
+        (id, GroupingState { ring: state, .. }): (Id, &GroupingState<S>),
         timer: Timer,
         set: Range<Duration>,
         network: &impl Network,

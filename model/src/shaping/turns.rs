@@ -8,6 +8,7 @@
 use super::link::{LONG, Network};
 use crate::kv::Key;
 use crate::ring::Ballot;
+use crate::ring::place::position;
 use stateright::actor::Id;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +25,8 @@ const MAX_KEYS: usize = 4096;
 /// The recent attempts that a node's replica has seen.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
-    keys: BTreeMap<Key, Writers>,
+    /// By the position of the key. Two keys with one position would only delay each other.
+    keys: BTreeMap<u64, Writers>,
     /// When to forget idle keys.
     purge: Duration,
 }
@@ -32,7 +34,7 @@ pub(super) struct Turns {
 #[derive(Debug, Default)]
 struct Writers {
     /// When each gateway's last request arrived.
-    seen: BTreeMap<Id, Duration>,
+    seen: Vec<(Id, Duration)>,
     /// The highest ballot, and whether its `Accept` has arrived.
     newest: (Ballot, bool),
     /// When `newest` last changed.
@@ -51,8 +53,9 @@ impl Turns {
             }
             self.purge = now + MEMORY;
         }
-        let writers = self.keys.entry(key.clone()).or_default();
-        writers.seen.insert(ballot.gateway, now);
+        let writers = self.keys.entry(position(key)).or_default();
+        writers.seen.retain(|(id, _)| *id != ballot.gateway);
+        writers.seen.push((ballot.gateway, now));
         if (ballot, is_accept) > writers.newest {
             (writers.newest, writers.at) = ((ballot, is_accept), now);
         }
@@ -67,9 +70,11 @@ impl Turns {
         network: &impl Network,
         now: Duration,
     ) -> Option<Duration> {
-        let Writers { seen, newest: (ballot, is_accepted), at } = self.keys.get(key)?;
-        let is_rival = |id: &Id| *id != own && now < seen[id] + network.round_trip([*id]) * RECENT;
-        let rivals = Vec::from_iter(seen.keys().copied().filter(is_rival));
+        let Writers { seen, newest: (ballot, is_accepted), at } = self.keys.get(&position(key))?;
+        let is_rival = |(id, at): &&(Id, Duration)| {
+            *id != own && now < *at + network.round_trip([*id]) * RECENT
+        };
+        let rivals = Vec::from_iter(seen.iter().filter(is_rival).map(|(id, _)| *id));
         let round_trip = network.round_trip(rivals.iter().copied());
         // The last writer comes last.
         let place = |id: Id| (id <= ballot.gateway, id);

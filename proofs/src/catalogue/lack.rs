@@ -27,6 +27,11 @@ pub(crate) struct Lack {
 type Break<A, H> = fn(Checked<A, H>, Rule) -> Checked<A, H>;
 
 impl Lack {
+    /// Tells whether this is the real protocol.
+    pub fn is_none(self) -> bool {
+        self.mechanisms.0.is_none() && self.rule.is_none()
+    }
+
     /// Builds a chain model with this defect.
     pub fn chain(self, setup: &chain::Setup, pruning: Pruning) -> ChainModel {
         self.apply(setup.model(self.mechanisms, pruning), break_in_chain)

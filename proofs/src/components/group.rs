@@ -5,12 +5,13 @@
 //! node 0 and the client, and choose a third value at other nodes.
 
 use super::{System, steps};
-use chainring_model::extension::{Extension, Grouping, Packet};
+use chainring_model::extension::{Extension, Packet};
+use chainring_model::grouping::{Grouping, GroupingState};
 use chainring_model::kv::{Key, OpId, Value};
 use chainring_model::ring::group::{GroupRead, ReadKeys, Rule, Verdict, Votes};
 use chainring_model::ring::msg::{Accept, Copies};
 use chainring_model::ring::{self, Ballot, Content, Copied, Msg, Node, RECENT, Register, Ring};
-use chainring_model::ring::{RingActor, RingState, Timeouts, View};
+use chainring_model::ring::{RingActor, Timeouts, View};
 use chainring_model::shipped::RingActors;
 use chainring_model::store::MapStore;
 use chainring_model::{Mechanism, Without, coordinator};
@@ -66,7 +67,7 @@ struct Setup {
 
 #[derive(Clone, Debug, Default, Hash)]
 struct World {
-    nodes: Vec<RingState<Disk>>,
+    nodes: Vec<GroupingState<Disk>>,
     /// The replica on the client's node, which may be outside the ring.
     own: usize,
     /// The nodes that have voted for the second value.
@@ -153,7 +154,7 @@ impl Setup {
     fn actor(&self) -> Grouping<Disk, Without> {
         let lacks = if let Some(Fault::Node(lacks)) = self.fault { Some(lacks) } else { None };
         let actors = RingActors::new(Timeouts::default(), RECENT, Without(lacks));
-        Grouping(RingActor::Node(actors.node(None)))
+        Grouping { actor: RingActor::Node(actors.node(None)), own: 0.into(), without: None }
     }
 
     /// Delivers a message to a node, and returns its answer.

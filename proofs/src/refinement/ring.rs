@@ -9,21 +9,27 @@
 //! | it sends `Rows`, `Copies` or a `Sweep` | `send_rows` |
 //! | it gets `Copies`; a `Sweep` | `repair`; `repair`, `send_held` |
 //! | it gets the last `Held` | `send_held` for itself, `purge` |
+//! | it starts with a ceiling, or keeps a promise in memory | `restart` is allowed |
 //! | a gateway gets an `Invoke` | `invoke` |
 //! | it gets the last `Promise` | `propose` |
 //! | it sends a new `Accept` | `attempt` or `complete` of `recent`, and `is_requested` holds |
 //! | it gets the last `Accepted` | `propose` for the piggybacked ballot |
 //! | it returns an outcome that comes from a value | `finish` |
 //! | a coordinator proposes a view of its own choice | `decide` |
+//!
+//! A group's call is checked as one call for each of its keys: see `ring/groups.rs`.
 
 mod facts;
 mod gateway;
+mod groups;
 mod keys;
 mod node;
 mod operation;
 mod recent;
 mod replica;
 mod views;
+
+pub use groups::map_groups;
 
 use super::coordinators::Embedding;
 use super::{Call, Event, Exemption, Steps, Verdict};
@@ -64,6 +70,8 @@ struct Exchange<'a> {
     timer: Option<&'a Timer>,
     sent: Vec<&'a Msg>,
     saved: Option<&'a dyn Rows>,
+    /// The received messages of all keys in the call's group, which have checks of their own.
+    group: &'a [&'a Msg],
 }
 
 /// Checks a call of any actor of a ring.
@@ -80,13 +88,8 @@ pub fn map<S: Store<Key, Row>, M: Mechanisms>(
     let is_start = matches!(call.event, Event::Start(_));
     let sent = call.sent().map(|(_, msg)| msg).collect();
     let saved = call.saved().map(|store| store as &dyn Rows);
-    let (recent, machine) = match call.actor {
-        RingActor::Node(node) => (node.recent(), None),
-        RingActor::Gateway(gateway) => gateway.settings(),
-        _ => (0, None),
-    };
-    let recent = recent as u64;
-    let io = Exchange { id: call.id, recent, machine, is_start, received, timer, sent, saved };
+    let io =
+        Exchange { is_start, received, timer, sent, saved, ..Exchange::of(call.id, call.actor) };
     let mut proposed = None;
     if let RingActor::Coordinator(coordinator) = call.actor {
         let embedding: Embedding<RingActor<S, M>, View, Nested<S>> = Embedding {
@@ -126,6 +129,18 @@ pub fn map<S: Store<Key, Row>, M: Mechanisms>(
 }
 
 impl Exchange<'_> {
+    /// Returns an actor's settings, without any input or output.
+    fn of<S: Store<Key, Row>, M: Mechanisms>(id: Id, actor: &RingActor<S, M>) -> Self {
+        let (recent, machine) = match actor {
+            RingActor::Node(node) => (node.recent(), None),
+            RingActor::Gateway(gateway) => gateway.settings(),
+            _ => (0, None),
+        };
+        let (is_start, received, timer, sent, saved, group) = Default::default();
+        let recent = recent as u64;
+        Exchange { id, recent, machine, is_start, received, timer, sent, saved, group }
+    }
+
     /// Checks that a node or a gateway installs and passes on only views that it was sent.
     fn follows_views(&self, before: &View, after: &View, steps: &Steps) -> Verdict {
         fn announced(msg: &Msg) -> Option<&View> {

@@ -55,6 +55,7 @@ pub use held::{held, is_held};
 pub use incarnations_grow::incarnations_grow;
 pub use known::known;
 pub use linearizable::linearizable;
+pub(super) use listed_is_chosen::are_pages_chosen;
 pub use listed_is_chosen::{is_listed_chosen, listed_is_chosen};
 pub use listings_current::listings_current;
 pub use nothing_given_up::nothing_given_up;

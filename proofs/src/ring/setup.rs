@@ -578,7 +578,7 @@ impl Setup {
         (0..count).map(node).collect()
     }
 
-    pub(super) fn mortal(&self) -> Vec<Id> {
+    pub(crate) fn mortal(&self) -> Vec<Id> {
         let gateways = self.nodes + self.gateways();
         let range = match self.mortal {
             CrashTargets::All => 0..gateways,

@@ -24,7 +24,7 @@ use std::rc::Rc;
 
 /// The choices for the maximum number of steps in a random walk. Repeating a value makes it more
 /// likely.
-const LENGTHS: [usize; 4] = [250, 250, 250, 1_000];
+pub(super) const LENGTHS: [usize; 4] = [250, 250, 250, 1_000];
 
 /// A limit on attempts per operation, so high that no random walk reaches it.
 const ATTEMPTS: u32 = 1_000;
@@ -117,38 +117,48 @@ fn coordinated(setup: Setup, rng: &mut SeededRng) -> Setup {
     if any() < 2 { setup.leaves(any()).stays() } else { setup }
 }
 
-/// Prepares a model and its invariants for a random walk.
-pub fn walked(setup: &Setup, model: RingModel) -> Walked<ProofActor> {
-    fn claim(claim: Claim, holds: impl Fn(&System) -> bool + 'static) -> Invariant<ProofActor> {
-        (claim.name(), Box::new(holds))
-    }
-    let recent = setup.recent;
-    let mut invariants = vec![
-        claim(Claim::Linearizable, |it| it.history.is_linearizable()),
-        claim(Claim::ListingsCurrent, |it| it.history.are_listings_current()),
-        claim(Claim::OneValuePerBallot, is_one_value_per_ballot),
-        claim(Claim::OneLineage, move |it| is_one_lineage(it, recent)),
-        claim(Claim::Held, move |it| is_held(it, recent)),
-        claim(Claim::AtMostOnce, is_at_most_once),
-        claim(Claim::RefusedForGood, is_refused_for_good),
-        claim(Claim::OneView, is_one_view),
-        claim(Claim::EpochsAdvance, |it| it.history.decisions().advance()),
-        claim(Claim::IncarnationsGrow, |it| it.history.starts_grow()),
-        claim(Claim::Durable, |it| is_durable(it, |id| it.is_ahead_of_disk(id))),
+/// A property of any system whose registers remember so many operations, with its name.
+type Judge<T> = (&'static str, fn(&T, usize) -> bool);
+
+/// Returns the invariants of a configuration that need neither its actors nor its unsynced saves.
+pub(super) fn invariants<T: SystemAccess>(setup: &Setup) -> Vec<Judge<T>> {
+    let mut all: Vec<Judge<T>> = vec![
+        (Claim::Linearizable.name(), |it, _| it.history().is_linearizable()),
+        (Claim::ListingsCurrent.name(), |it, _| it.history().are_listings_current()),
+        (Claim::OneValuePerBallot.name(), |it, _| is_one_value_per_ballot(it)),
+        (Claim::OneLineage.name(), is_one_lineage),
+        (Claim::Held.name(), is_held),
+        (Claim::AtMostOnce.name(), |it, _| is_at_most_once(it)),
+        (Claim::RefusedForGood.name(), |it, _| is_refused_for_good(it)),
+        (Claim::OneView.name(), |it, _| is_one_view(it)),
+        (Claim::EpochsAdvance.name(), |it, _| it.history().decisions().advance()),
+        (Claim::IncarnationsGrow.name(), |it, _| it.history().starts_grow()),
     ];
     if setup.has_runs() {
-        invariants.retain(|(name, _)| *name != Claim::Held.name());
+        all.retain(|(name, _)| *name != Claim::Held.name());
     }
     if setup.is_annotated() {
-        invariants.push((ANNOTATIONS_KEPT, Box::new(are_annotations_kept)));
+        all.push((ANNOTATIONS_KEPT, |it, _| are_annotations_kept(it)));
     }
+    if setup.purges_one_key_in_place() {
+        all.push((Claim::GoneForGood.name(), |it, _| is_gone_for_good(it)));
+        all.push((PURGED_IS_CHOSEN, is_purged_chosen));
+    }
+    all
+}
+
+/// Prepares a model and its invariants for a random walk.
+pub fn walked(setup: &Setup, model: RingModel) -> Walked<ProofActor> {
+    let recent = setup.recent;
+    let boxed = |(name, holds): Judge<System>| -> Invariant<ProofActor> {
+        (name, Box::new(move |it| holds(it, recent)))
+    };
+    let mut invariants = Vec::from_iter(invariants(setup).into_iter().map(boxed));
+    let is_saved = |it: &System| is_durable(it, |id| it.is_ahead_of_disk(id));
+    invariants.push((Claim::Durable.name(), Box::new(is_saved)));
     let actors = model.actors().to_vec();
     let is_listed = move |it: &System| is_listed_chosen(&actors, it, |id| it.is_ahead_of_disk(id));
     invariants.push((LISTED_IS_CHOSEN, Box::new(is_listed)));
-    if setup.purges_one_key_in_place() {
-        invariants.push(claim(Claim::GoneForGood, is_gone_for_good));
-        invariants.push((PURGED_IS_CHOSEN, Box::new(move |it| is_purged_chosen(it, recent))));
-    }
     let is_finished = |actor: &_, state: &_| {
         let (ProofActor::Script(script), RingState::Script(state)) = (actor, state) else {
             return true;
@@ -193,23 +203,27 @@ impl SystemAccess for System {
         Live::messages(self)
     }
 
-    /// Decodes the nodes' stores. Caches the last result per node, since a step changes only one
-    /// store.
     fn nodes(&self) -> Vec<Rc<StoredNode>> {
-        type Cache = QuickMap<usize, (u64, Option<Rc<StoredNode>>)>;
-        thread_local! {
-            static CACHE: RefCell<Cache> = RefCell::default();
-        }
-        CACHE.with_borrow_mut(|known| {
-            let nodes = self.disks.iter().enumerate().filter_map(|(id, disk)| {
-                let (disk, (digest, held)) = (disk.as_ref()?, known.entry(id).or_default());
-                if *digest != disk.digest() {
-                    (*digest, *held) =
-                        (disk.digest(), StoredNode::of(Id::from(id), disk).map(Rc::new));
-                }
-                held.clone()
-            });
-            nodes.collect()
-        })
+        cached_nodes(self.stores())
     }
+}
+
+/// Decodes the nodes' stores. Caches the last result per node, since a step changes only one store.
+pub(super) fn cached_nodes<'a>(
+    disks: impl Iterator<Item = Option<&'a ProofStore>>,
+) -> Vec<Rc<StoredNode>> {
+    type Cache = QuickMap<usize, (u64, Option<Rc<StoredNode>>)>;
+    thread_local! {
+        static CACHE: RefCell<Cache> = RefCell::default();
+    }
+    CACHE.with_borrow_mut(|known| {
+        let nodes = disks.enumerate().filter_map(|(id, disk)| {
+            let (disk, (digest, held)) = (disk?, known.entry(id).or_default());
+            if *digest != disk.digest() {
+                (*digest, *held) = (disk.digest(), StoredNode::of(Id::from(id), disk).map(Rc::new));
+            }
+            held.clone()
+        });
+        nodes.collect()
+    })
 }

@@ -292,9 +292,10 @@ impl ReplayState {
     ) {
         self.traced.insert(id);
         self.replayed.steps += 1;
+        let parts = |msg| P::parts(msg).unwrap_or_else(|| vec![digest_of(msg)]);
         for output in out {
             if let Output::Send { dst, msg } = output {
-                self.sent.insert((id, *dst, digest_of(msg)));
+                self.sent.extend(parts(msg).into_iter().map(|part| (id, *dst, part)));
             }
         }
         self.replayed.fired += u64::from(matches!(event, Cause::Timeout { .. }));
@@ -303,7 +304,9 @@ impl ReplayState {
                 self.replayed.from_elsewhere += 1;
                 return;
             }
-            self.received.entry((*src, id, digest_of(msg))).or_insert(at);
+            for part in parts(msg) {
+                self.received.entry((*src, id, part)).or_insert(at);
+            }
             *self.deliveries.entry(*src).or_default() += 1;
         }
     }

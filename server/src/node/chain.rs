@@ -167,10 +167,10 @@ impl Protocol for ChainProtocol {
         Msg::Invoke(Invoke { id, key, op, reads })
     }
 
-    fn invoked<'a>(state: &'a Self::State, msg: &Msg) -> Option<(&'a dyn Sessions, OpId)> {
+    fn invoked<'a>(state: &'a Self::State, msg: &Msg) -> Option<(&'a dyn Sessions, Vec<OpId>)> {
         let ChainState::Gateway(gateway) = state else { return None };
         let Msg::Invoke(Invoke { id, .. }) = msg else { return None };
-        Some((gateway, *id))
+        Some((gateway, vec![*id]))
     }
 
     fn of_views(msg: coordinator::MsgOf<View>) -> Msg {

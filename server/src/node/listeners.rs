@@ -79,7 +79,16 @@ fn extension_listener(activity: Arc<Activity>) -> (Listener, mpsc::Receiver<(Id,
             Extension::Busy | Extension::Backlog | Extension::Executing { .. } => {
                 activity.on_message(src, &msg);
             }
-            Extension::ReadKeys(_) | Extension::Votes(_) => {} // these have other addresses
+            // These have other addresses.
+            Extension::ReadKeys(_)
+            | Extension::Votes(_)
+            | Extension::InvokeKeys(_)
+            | Extension::PrepareKeys(_)
+            | Extension::PromiseKeys(_)
+            | Extension::AcceptKeys(_)
+            | Extension::AcceptedKeys(_)
+            | Extension::Synced
+            | Extension::Stopping => {}
         }
     };
     (Box::new(listener), heard)

@@ -102,6 +102,9 @@ pub(crate) trait Operate: Observe<View: Replicated> {
         std::future::pending()
     }
 
+    /// Tells this node's actors that it is about to stop.
+    fn prepare_stop(_node: &Context<Self>) {}
+
     /// Hands this node's role over to its peers before shutdown. Used only while no other node is
     /// stopping.
     fn hand_over(

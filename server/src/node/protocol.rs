@@ -100,9 +100,12 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     /// Builds the message that submits a client's operation to its gateway.
     fn invoke(id: OpId, key: kv::Key, op: Op, reads: Reads) -> Self::Msg;
 
-    /// Returns the gateway's sessions and the operation's id, if `msg` submits an operation to a
+    /// Returns the gateway's sessions and the operations' ids, if `msg` submits operations to a
     /// gateway.
-    fn invoked<'a>(state: &'a Self::State, msg: &Self::Msg) -> Option<(&'a dyn Sessions, OpId)>;
+    fn invoked<'a>(
+        state: &'a Self::State,
+        msg: &Self::Msg,
+    ) -> Option<(&'a dyn Sessions, Vec<OpId>)>;
 
     /// Wraps a coordinator message in this protocol's message type.
     fn of_views(msg: coordinator::MsgOf<Self::View>) -> Self::Msg;
@@ -115,6 +118,11 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     /// Returns whether a node may send a message on an actor's behalf. Such requests change no
     /// state: they ask a standby coordinator for its view, or a tail for a page ahead.
     fn may_be_proxied(msg: &Self::Msg) -> bool;
+
+    /// Returns the digests of a message's parts, if the node may deliver those apart.
+    fn parts(_msg: &Self::Msg) -> Option<Vec<u64>> {
+        None
+    }
 
     /// Returns whether busy messages may postpone a timer.
     fn may_be_postponed(timer: Self::Timer) -> bool;

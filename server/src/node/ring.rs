@@ -16,11 +16,12 @@ use chainring_model::chain::Reads;
 use chainring_model::coordinator::Zones;
 use chainring_model::coordinator::{self, Coordinator};
 use chainring_model::encoding::{Route, print_decoded};
-use chainring_model::extension::{Extension, Grouping, Packet};
+use chainring_model::extension::{Extension, Packet};
+use chainring_model::grouping::{Grouping, GroupingState};
 use chainring_model::kv::{self, Op, OpId};
 use chainring_model::membership::{self, Member};
 use chainring_model::ring::listing::Page;
-use chainring_model::ring::msg::{Invoke, Opened, Return, Scanned};
+use chainring_model::ring::msg::{Accept, Invoke, Opened, Return, Scanned};
 use chainring_model::ring::{
     self, Gateway, GatewayState, Key, Msg, Nested, Node, NodeState, RingActor, RingState, Row,
     Timer, View,
@@ -43,7 +44,7 @@ impl Protocol for RingProtocol {
     type Row = Row;
     type Msg = Packet<Msg>;
     type Timer = Timer;
-    type State = RingState<StoreOf<Self>>;
+    type State = GroupingState<StoreOf<Self>>;
     type Actor = Grouping<StoreOf<Self>, Has>;
     type View = View;
     type Page = Page;
@@ -56,7 +57,7 @@ impl Protocol for RingProtocol {
         let mut timeouts = cluster.timeouts.of_ring();
         timeouts.deadline = Some(of.deadline);
         let actors = RingActors::new(timeouts, cluster.ring.recent, has());
-        Grouping(match of.role {
+        let actor = match of.role {
             // The replica sends its requests to rewrite a key to the node's only gateway client.
             Role::Replica => RingActor::Node(actors.node(node.doors().last())),
             Role::Member => {
@@ -77,11 +78,12 @@ impl Protocol for RingProtocol {
                 let gateway = actors.gateway(of.client.into_iter().collect());
                 RingActor::Gateway(gateway.executing(&machine::Redis))
             }
-        })
+        };
+        Grouping { actor, own: node.replica(), without: None }
     }
 
     fn stopped() -> Self::State {
-        RingState::Stopped
+        RingState::Stopped.into()
     }
 
     fn first_view(cluster: &Cluster, _: u32) -> View {
@@ -125,13 +127,13 @@ impl Protocol for RingProtocol {
     }
 
     fn view(state: &Self::State) -> Option<&View> {
-        state.view()
+        state.ring.view()
     }
 
-    fn digest(state: &Self::State, step: u64) -> u64 {
+    fn digest(GroupingState { ring: state, memory }: &Self::State, step: u64) -> u64 {
         /// The whole state is hashed once in this many steps.
         const FULL_DIGEST_INTERVAL: u64 = 256;
-        match state {
+        let digest = match state {
             RingState::Node(NodeState {
                 store,
                 view,
@@ -157,7 +159,8 @@ impl Protocol for RingProtocol {
             | RingState::Member(_)
             | RingState::Oracle(_)
             | RingState::Script(_)) => digest_of(state),
-        }
+        };
+        memory.summary().map_or(digest, |summary| digest_of(&(digest, summary)))
     }
 
     /// Ignores the client's read policy, because a ring always reads from a quorum.
@@ -165,10 +168,17 @@ impl Protocol for RingProtocol {
         Packet::Released(Msg::Invoke(Invoke { id, key, op }))
     }
 
-    fn invoked<'a>(state: &'a Self::State, msg: &Self::Msg) -> Option<(&'a dyn Sessions, OpId)> {
-        let RingState::Gateway(gateway) = state else { return None };
-        let Msg::Invoke(Invoke { id, .. }) = msg.released()? else { return None };
-        Some((gateway, *id))
+    fn invoked<'a>(
+        state: &'a Self::State,
+        msg: &Self::Msg,
+    ) -> Option<(&'a dyn Sessions, Vec<OpId>)> {
+        let RingState::Gateway(gateway) = &state.ring else { return None };
+        let ids = match msg {
+            Packet::Released(Msg::Invoke(invoke)) => vec![invoke.id],
+            Packet::Extension(Extension::InvokeKeys(all)) => all.iter().map(|it| it.id).collect(),
+            _ => return None,
+        };
+        Some((gateway, ids))
     }
 
     fn of_views(msg: coordinator::MsgOf<View>) -> Self::Msg {
@@ -183,6 +193,12 @@ impl Protocol for RingProtocol {
 
     fn may_be_proxied(msg: &Self::Msg) -> bool {
         matches!(msg.released(), Some(Msg::Views(coordinator::Msg::Ask(_))))
+    }
+
+    /// The promises of absent keys wait for those of the other replicas.
+    fn parts(msg: &Self::Msg) -> Option<Vec<u64>> {
+        let Packet::Extension(Extension::PromiseKeys(answer)) = msg else { return None };
+        Some(answer.promises.iter().map(digest_of).collect())
     }
 
     fn may_be_postponed(timer: Timer) -> bool {
@@ -203,6 +219,15 @@ impl Protocol for RingProtocol {
             }
             _ => return None,
         })
+    }
+}
+
+/// Returns the proposals in a message.
+fn accepts(msg: &Packet<Msg>) -> &[Accept] {
+    match msg {
+        Packet::Released(Msg::Accept(accept)) => std::slice::from_ref(accept),
+        Packet::Extension(Extension::AcceptKeys(accepts)) => accepts,
+        _ => &[],
     }
 }
 

@@ -28,6 +28,10 @@ pub type ChainNode = ChainActor<LmdbStore<chain::Key, chain::Row>, Has>;
 /// An actor of a ring, as it runs on nodes.
 pub type RingNode = RingActor<LmdbStore<ring::Key, ring::Row>, Has>;
 
+/// A [`RingNode`] with the wrapper that handles groups of keys.
+#[doc(hidden)]
+pub type GroupingNode = chainring_model::grouping::Grouping<LmdbStore<ring::Key, ring::Row>, Has>;
+
 /// The machine that executes a chain's batches on nodes.
 #[doc(hidden)]
 pub static CHAIN_MACHINE: &dyn chainring_model::machine::Machine = &super::chain::machine::Redis;
@@ -54,6 +58,21 @@ where
 {
     match protocol(paths)? {
         config::Protocol::Chain => watch_chain(paths, watcher),
+        config::Protocol::Ring => watch_ring(paths, &mut ByKey(watcher)),
+    }
+}
+
+/// Works like [`watch`], but shows a ring's steps with their groups and promises in memory.
+///
+/// # Errors
+/// See [`replay`].
+#[doc(hidden)]
+pub fn watch_groups<W>(paths: &[PathBuf], watcher: &mut W) -> Result<Replayed, ReplayError>
+where
+    W: Watcher<ChainNode> + Watcher<GroupingNode>,
+{
+    match protocol(paths)? {
+        config::Protocol::Chain => watch_chain(paths, watcher),
         config::Protocol::Ring => watch_ring(paths, watcher),
     }
 }
@@ -71,9 +90,9 @@ fn watch_chain(
 #[inline(never)]
 fn watch_ring(
     paths: &[PathBuf],
-    watcher: &mut dyn Watcher<RingNode>,
+    watcher: &mut dyn Watcher<GroupingNode>,
 ) -> Result<Replayed, ReplayError> {
-    trace::replay::<Trace<RingProtocol>>(paths, Some(&mut ByKey(watcher)))
+    trace::replay::<Trace<RingProtocol>>(paths, Some(watcher))
 }
 
 /// Returns the host's clock reading at the earliest step in these traces.

@@ -121,9 +121,10 @@ fn figures(Report { seeds, finished, steps, seconds, .. }: &Report) -> String {
 }
 
 fn print_failure(system: &str, failure: &Failure, mutant: Option<&AnyMutant>) {
-    let Failure { seed, model, property, trace, is_confirmed, .. } = failure;
+    let Failure { seed, model, property, trace, is_confirmed, has_groups, .. } = failure;
     let Some(entry) = catalogue::find(model) else { return };
-    say!("{model}: {}\n", entry.configuration());
+    let groups = if *has_groups { ", writes in groups" } else { "" };
+    say!("{model}: {}{groups}\n", entry.configuration());
     say!("`{property}` is violated after these steps:");
     for step in &trace.steps {
         match step.char_indices().nth(WIDEST) {
@@ -131,10 +132,12 @@ fn print_failure(system: &str, failure: &Failure, mutant: Option<&AnyMutant>) {
             None => say!("  {step}"),
         }
     }
-    if !is_confirmed {
+    if !is_confirmed && !has_groups {
         say!("The model does not show the violation at the end of these steps: that is a bug.");
     }
     let flag = mutant.map_or(String::new(), |it| format!(" --mutant \"{}\"", it.name()));
     say!("\n  again: {} check {system} --walk --seed {seed} --runs 1{flag}", me());
-    say_how_to_open(&Variant::new(entry, mutant.cloned()), &trace.path);
+    if !has_groups {
+        say_how_to_open(&Variant::new(entry, mutant.cloned()), &trace.path);
+    }
 }

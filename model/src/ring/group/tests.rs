@@ -1,8 +1,11 @@
-//! Tests of the bounds of a group. The model `group-read` checks its verdicts.
+//! Tests of the bounds of a group. The model `group` checks its verdicts.
 
 use super::*;
-use crate::ring::{Content, MAX_KEY_BYTES, Node, Register, Ring, Timeouts};
+use crate::extension::{Extension, Packet};
+use crate::grouping::Grouping;
+use crate::ring::{Content, MAX_KEY_BYTES, Node, Register, Ring, RingActor, Timeouts};
 use crate::store::MapStore;
+use crate::tests::Solo;
 
 fn id() -> OpId {
     OpId { gateway: 9.into(), incarnation: 1, lane: 0, seq: 1 }
@@ -23,8 +26,12 @@ fn answer(lengths: &[usize], epoch: u64, keys: Vec<(kv::Key, bool)>) -> Option<V
         let register = Register { promised: accepted, accepted, voted: true, content };
         Node::plant(&mut store, &length.to_string().as_str().into(), register);
     }
-    let state = node.rescue(0.into(), store).expect("it starts");
-    node.on_read_keys(0.into(), &state, ReadKeys { epoch, id: id(), keys })
+    let actor = Grouping { actor: RingActor::Node(node), own: 0.into(), without: None };
+    let read = Packet::Extension(Extension::ReadKeys(ReadKeys { epoch, id: id(), keys }));
+    match Solo::start(actor, 0, store).hears(9, read).pop()? {
+        (9, Packet::Extension(Extension::Votes(votes))) => Some(votes),
+        other => panic!("{other:?}"),
+    }
 }
 
 #[test]

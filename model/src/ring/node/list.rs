@@ -25,6 +25,7 @@
 
 use super::NodeState;
 use super::fetch::READ;
+use super::memory::{Memory, Rule::CopyFenced};
 use crate::mechanism::{Keeps, Mechanisms, Rule, Rules};
 use crate::ring::listing::At;
 use crate::ring::msg::{Scan, Scanned};
@@ -44,7 +45,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     pub(super) fn on_scan(
         &self,
         id: Id,
-        state: &NodeState<S>,
+        (state, memory): (&NodeState<S>, &Memory),
         src: Id,
         Scan { ticket, after, limit, .. }: Scan,
         out: &mut Out<RingActor<S, M>>,
@@ -52,7 +53,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if limit == 0 {
             return;
         }
-        let (rows, upto) = state.list(id, after, limit as usize, self.rules);
+        let (rows, upto) = state.list(id, memory, after, limit as usize, self.rules);
         let epoch = state.view.epoch;
         out.send(src, Msg::Scanned(Scanned { epoch, ticket, rows, upto }));
     }
@@ -64,6 +65,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
     fn list(
         &self,
         id: Id,
+        memory: &Memory,
         after: Option<At>,
         limit: usize,
         rules: Rules,
@@ -82,8 +84,8 @@ impl<S: Store<Key, Row>> NodeState<S> {
                 if is_something && self.view.old_replicas(at).contains(&id) {
                     let is_current = register.accepted.epoch == self.view.epoch
                         || !rules.keeps(Rule::ListedAsVote);
-                    let is_vote =
-                        register.voted || (is_current && register.promised == register.accepted);
+                    let promised = memory.bound(&register, CopyFenced);
+                    let is_vote = register.voted || (is_current && promised == register.accepted);
                     let is_live = register.content.value.is_some();
                     let row = Listed { key: key.clone(), accepted: register.accepted, is_live };
                     rows.push(if is_vote { row } else { row.without_vote(id) });
@@ -165,7 +167,7 @@ mod tests {
         Node::plant(&mut store, &"k".into(), register);
         let node = Solo::start(RingActor::Node(Node::new(16, Timeouts::default())), id, store);
         let RingState::Node(state) = node.state else { panic!("it runs") };
-        let (rows, upto) = state.list(node.id, None, 9, Rules::default());
+        let (rows, upto) = state.list(node.id, &Memory::default(), None, 9, Rules::default());
         (node.id, Page { epoch: 1, rows, upto })
     }
 

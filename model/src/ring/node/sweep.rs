@@ -16,6 +16,8 @@
 //! page is sent. That happens as soon as most of the current page is purged, so the answers set the
 //! pace. After its last tombstone the node pauses.
 
+use super::memory::Memory;
+use super::memory::Rule::{CopyFenced, PurgeFenced};
 use super::{Node, NodeState, mutants, put};
 use crate::kv;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
@@ -44,9 +46,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     pub(super) fn on_sweep_timer(
         &self,
         id: Id,
-        state: &mut Cow<'_, NodeState<S>>,
+        (state, memory): (&mut Cow<'_, NodeState<S>>, &mut Memory),
         out: &mut Out<RingActor<S, M>>,
     ) {
+        memory.write_back(state, out);
+        memory.halve_margin();
         if let Some(sweep) = &self.timeouts.sweep {
             out.set_timer(Timer::Sweep, sweep.clone());
         }
@@ -67,11 +71,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
                 out.save(state.store.clone());
                 continue;
             }
-            if !self.is_settled(&register) {
+            if !self.is_settled(memory, &register) {
                 self.ask_for_rewrite(state, key.clone(), out);
             }
             if replicas.len() == 1 {
-                if self.is_settled(&register) {
+                if self.is_settled(memory, &register) {
                     self.purge(state.to_mut(), at, &key, &register, out);
                 }
                 continue;
@@ -120,7 +124,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     pub(super) fn on_sweep(
         &self,
         id: Id,
-        state: &mut Cow<'_, NodeState<S>>,
+        (state, memory): (&mut Cow<'_, NodeState<S>>, &mut Memory),
         src: Id,
         Sweep { key, ballot, content, .. }: Sweep,
         out: &mut Out<RingActor<S, M>>,
@@ -131,15 +135,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let register = state.register(at, &key);
         let is_missing = !state.has(at, &key);
-        let is_vote =
-            register.voted || register.promised == ballot || !self.keeps(Rule::HeldAsVote);
+        let promised = memory.bound(&register, CopyFenced);
+        let is_vote = register.voted || promised == ballot || !self.keeps(Rule::HeldAsVote);
         let is_held = (register.accepted == ballot && is_vote)
             || (is_missing && state.floors.ballot >= ballot);
         if !is_held {
             if register.accepted > ballot {
                 return;
             }
-            if register.promised > ballot {
+            if promised > ballot {
                 return self.ask_for_rewrite(state, key, out);
             }
             let state = state.to_mut();
@@ -155,7 +159,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     pub(super) fn on_held(
         &self,
         id: Id,
-        state: &mut Cow<'_, NodeState<S>>,
+        (state, memory): (&mut Cow<'_, NodeState<S>>, &mut Memory),
         src: Id,
         Held { key, ballot, .. }: Held,
         out: &mut Out<RingActor<S, M>>,
@@ -176,7 +180,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let register = state.register(at, &key);
         if register.accepted != ballot {
             state.sweeping.remove(&key); // the key has since been overwritten
-        } else if all && self.is_settled(&register) {
+        } else if all && self.is_settled(memory, &register) {
             state.sweeping.remove(&key);
             self.purge(state, at, &key, &register, out);
         } else {
@@ -189,8 +193,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 
     /// Returns whether this node has promised no ballot higher than the tombstone's. A purge would
     /// lose such a promise.
-    fn is_settled(&self, register: &Register) -> bool {
-        register.promised == register.accepted || !self.keeps(Mechanism::PurgePromise)
+    fn is_settled(&self, memory: &Memory, register: &Register) -> bool {
+        memory.bound(register, PurgeFenced) == register.accepted
+            || !self.keeps(Mechanism::PurgePromise)
     }
 
     /// Deletes a tombstone, and raises the ballot and the version assumed for missing keys, so that

@@ -27,7 +27,8 @@ fn answer(
     now: u64,
 ) -> Vec<usize> {
     let view = &view();
-    let absent = is_absent.then_some(Absent { version: replica as u64, view, position: 0 });
+    let (version, counted) = (replica as u64, &BTreeSet::new());
+    let absent = is_absent.then_some(Absent { version, view, position: 0, counted });
     let arrival = Arrival { ballot: Ballot { n, ..Ballot::default() }, absent };
     let passed = this.hold(replica.into(), arrival, replica, ms(now));
     assert!(this.ready.is_empty() || this.due() == Some(Duration::ZERO));

@@ -1,15 +1,17 @@
 use super::*;
 use crate::busy::may_postpone_in_ring;
 use crate::coordinator::Coordinator;
+use crate::grouping::tests as fixtures;
 use crate::kv::{Op, OpId};
-use crate::ring::msg::{Fetch, Invoke, Promise, Rows};
+use crate::ring::group::KeyPrepare;
+use crate::ring::msg::{Fetch, Promise, Rows};
 use crate::ring::{self, Ballot, Content, Copied, Gateway, Nested, Ring, RingActor, Span, View};
 use crate::shaping::link::tests::ms;
 use crate::store::MapStore;
 use crate::tests::Solo;
 
 type Disk = MapStore<ring::Key, ring::Row>;
-type State = RingState<Disk>;
+type State = GroupingState<Disk>;
 
 const FAR: [u64; 4] = [40; 4];
 const OWN: usize = 4;
@@ -41,7 +43,7 @@ fn gateway() -> State {
     let actor = Gateway::new(vec![5.into()], 16, ring::Timeouts::default());
     let mut gateway = Solo::start(RingActor::Gateway(actor), OWN, store);
     gateway.hears(5, invoke(Op::Delete));
-    gateway.state
+    gateway.state.into()
 }
 
 impl RingShaping {
@@ -102,7 +104,7 @@ fn a_coordinators_ballot_follows_the_round_trip() {
     let RingState::Coordinator(it) = &mut state else { panic!("it has a store") };
     it.accepted = Some((coordinator::Ballot { round: 1, proposer: 3.into() }, view()));
     let drive = Timer::Views(coordinator::Timer::Drive);
-    assert_eq!(RingShaping::default().until(&state, drive, 80), Some(241));
+    assert_eq!(RingShaping::default().until(&state.into(), drive, 80), Some(241));
 }
 
 #[test]
@@ -131,4 +133,52 @@ fn a_page_is_not_fetched_again_while_it_is_on_its_way() {
         this.passes(Msg::Fetch(Fetch { epoch, span: span(upto), after: None }), 40, now)
     });
     assert_eq!(passed, [true, true, false, true]);
+}
+
+#[test]
+fn a_write_leaves_its_group_to_wait_for_a_distant_rival() {
+    let prepare = Prepare { id: id(), key: "x".into(), ballot: ballot(3, 1) };
+    let (key, content) = ("x".into(), Content::default());
+    let accept = Accept { id: id(), key, ballot: ballot(3, 1), content, rider: None };
+    for (round_trip, left) in [(4, 2), (5, 1)] {
+        let mut this = RingShaping::default();
+        let mut keys_passed = |msg: Packet<Msg>, round_trip, now| {
+            let sent = Envelope { src: 0.into(), dst: OWN.into(), msg: Box::new(msg) };
+            let passed = this.hold(&gateway(), sent, &[round_trip; 4], ms(now));
+            passed.unwrap().singles(|_| Content::default()).len()
+        };
+        let prepares = vec![KeyPrepare { prepare: prepare.clone(), known: None }];
+        keys_passed(Packet::Extension(Extension::PrepareKeys(prepares)), round_trip, 0);
+        assert_eq!(keys_passed(fixtures::invokes(), 40, 0), left);
+        keys_passed(Packet::Extension(Extension::AcceptKeys(vec![accept.clone()])), round_trip, 5);
+        assert_eq!(this.releases(5), (left == 1, None));
+    }
+}
+
+#[test]
+fn the_promises_of_absent_keys_wait_for_each_other_and_stay_in_groups() {
+    let (mut this, mut gateway) = (RingShaping::default(), fixtures::writing(0, view()).0);
+    let answer = |keys: &[(usize, u64)]| {
+        let promise = |&(key, version)| {
+            fixtures::promise(key, None, Some(Content { version, ..Content::default() }))
+        };
+        fixtures::promises(keys.iter().map(promise).collect(), false)
+    };
+    let answers = [[(0, 1), (1, 1)], [(0, 5), (1, 2)], [(0, 3), (1, 4)]];
+    for (src, keys) in answers.iter().enumerate() {
+        let sent = Envelope { src: src.into(), dst: OWN.into(), msg: Box::new(answer(keys)) };
+        let passed = *this.hold(&gateway.state, sent, &FAR, ms(0)).unwrap();
+        assert_eq!(passed, answer(if src == 0 { keys } else { &[] }));
+        gateway.hears(src, passed);
+    }
+    let mut next = || {
+        assert_eq!(Shaping::<State, _, _>::due(&this), Some(Duration::ZERO));
+        this.release(&|_| None::<&State>, &FAR, ms(0))
+            .map(|it| (usize::from(it.src), *it.msg))
+            .unwrap()
+    };
+    assert_eq!(next(), (1, answer(&[(0, 5)])));
+    assert_eq!(next(), (2, answer(&[(0, 3), (1, 4)])));
+    assert_eq!(next(), (1, answer(&[(1, 2)])));
+    assert_eq!(this.releases(0), (false, None));
 }

@@ -2,7 +2,7 @@
 
 use crate::refinement::coordinators::is_majority;
 use crate::refinement::{Ranks, Steps, Verdict};
-use chainring_model::kv::{self, OpId, Value};
+use chainring_model::kv::{self, Value};
 use chainring_model::ring::{Ballot, Content, Msg, View, msg};
 use chainring_spec::logic::Scope;
 use chainring_spec::ring::{self as spec, Epoch, Group, Node, Op, Set, Size, State};
@@ -257,20 +257,4 @@ pub fn key_of(msg: &Msg) -> Option<&kv::Key> {
         | Msg::Held(msg::Held { key, .. }) => Some(key),
         _ => None,
     }
-}
-
-/// Returns the operation that a message belongs to.
-pub fn operation(msg: &Msg) -> Option<OpId> {
-    Some(match msg {
-        Msg::Invoke(it) => it.id,
-        Msg::Return(it) => it.id,
-        Msg::Read(it) => it.id,
-        Msg::Vote(it) => it.id,
-        Msg::Prepare(it) => it.id,
-        Msg::Promise(it) => it.id,
-        Msg::Accept(it) => it.id,
-        Msg::Accepted(it) => it.id,
-        Msg::Refuse(it) => it.id,
-        _ => return None,
-    })
 }

@@ -7,7 +7,7 @@
 //! The specification lets a ballot stand for a value. So this module also checks that a ballot is
 //! used once, and [`Operation`] computes its content and its outcome again.
 
-use super::facts::{Abstract, Evidence, Fact, OTHER, OWN, key_of, operation};
+use super::facts::{Abstract, Evidence, Fact, OTHER, OWN, key_of};
 use super::operation::Operation;
 use super::recent::Parent;
 use super::replica::Rows;
@@ -164,12 +164,14 @@ pub fn map(io: &Exchange, before: &Gateway, after: &Gateway, steps: &mut Steps) 
     steps.need(USED_ONCE, before.incarnation == after.incarnation && before.n <= after.n)?;
     steps.need(NEW_ID, before.lanes.len() <= after.lanes.len())?;
     let messages = io.received.iter().map(|(_, msg)| msg).chain(&io.sent);
-    let mut ids: BTreeSet<_> = messages.filter_map(|msg| operation(msg)).collect();
+    let mut ids: BTreeSet<_> = messages.filter_map(|msg| msg.operation()).collect();
     let is_new_view = before.view != after.view;
     for (lane, slot) in
         after.lanes.iter().take(if is_new_view { usize::MAX } else { WATCHED_SLOTS })
     {
-        if is_new_view || before.lanes.get(lane) != Some(slot) {
+        let is_in_group =
+            io.group.iter().any(|msg| msg.operation().is_some_and(|it| it.lane == *lane));
+        if is_new_view || before.lanes.get(lane) != Some(slot) && !is_in_group {
             let incarnation = after.incarnation;
             ids.insert(OpId { gateway: io.id, incarnation, lane: *lane, seq: slot.seq });
         }
@@ -190,9 +192,9 @@ impl GatewayCall<'_> {
     /// Checks the call for one operation. Only messages with its id count.
     fn map(&mut self, id: OpId, steps: &mut Steps) -> Verdict {
         let GatewayCall { io, before, after, .. } = *self;
-        let received = io.received.filter(|(_, msg)| operation(msg) == Some(id));
+        let received = io.received.filter(|(_, msg)| msg.operation() == Some(id));
         let mut sent = io.sent.clone();
-        sent.retain(|msg| operation(msg) == Some(id));
+        sent.retain(|msg| msg.operation() == Some(id));
         let slots = [before, after].map(|it| it.lanes.get(&id.lane));
         steps.need(NEW_ID, slots[0].map(|it| it.seq) <= slots[1].map(|it| it.seq))?;
         let invoke = match received {
@@ -292,7 +294,7 @@ impl GatewayCall<'_> {
             _ => {}
         }
         let old = self.before.attempt(op.id, op.key).proposal();
-        let ballot = match (old, received.filter(|msg| operation(msg) == Some(op.id))) {
+        let ballot = match (old, received.filter(|msg| msg.operation() == Some(op.id))) {
             (Some(proposal), _) => proposal.ballot,
             (_, Some(Msg::Vote(vote))) => vote.accepted,
             (_, Some(Msg::Promise(promise))) => promise.accepted,

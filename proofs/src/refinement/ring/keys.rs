@@ -68,6 +68,7 @@ fn unnamed(io: &Exchange, before: &Replica, after: &Replica) -> Vec<At> {
         stored.sort();
         stored.dedup();
         stored.retain(|at| is_whole || before.store.register(at) != after.store.register(at));
+        stored.retain(|at| io.group.iter().all(|msg| key_of(msg) != Some(&at.1)));
         keys.extend(stored);
     }
     for (upto, transfer) in before.transfers.iter().chain(&*after.transfers) {

@@ -4,11 +4,11 @@
 //! this module also checks the *version floor*, by which a retry after a purge finds that the list
 //! of recent operations no longer tells its outcome.
 
-use super::facts::{Abstract, Evidence, Fact, OWN, operation};
+use super::facts::{Abstract, Evidence, Fact, OWN};
 use super::replica::{At, Fields, Replica};
 use super::{Exchange, LISTING, exemption, keys, views};
 use crate::refinement::{Steps, Verdict};
-use chainring_model::ring::{Ballot, Content, Msg};
+use chainring_model::ring::{Ballot, Content, Msg, Register};
 use chainring_spec::ring::{self as spec, Node};
 
 pub fn map(io: &Exchange, before: &Replica, after: &Replica, steps: &mut Steps) -> Verdict {
@@ -17,11 +17,14 @@ pub fn map(io: &Exchange, before: &Replica, after: &Replica, steps: &mut Steps) 
         return steps.exempt(exemption);
     }
     let is_saved = || io.saved.and_then(Replica::read).is_some_and(|it| it.mirrors(after));
-    steps.need("views, floors and fetches are saved", before.mirrors(after) || is_saved())?;
+    steps.need(
+        "views, floors, fetches and ceilings are saved",
+        before.mirrors(after) || is_saved(),
+    )?;
     steps.need("the version floor never falls", before.floors.version <= after.floors.version)?;
-    let asked = io.received.and_then(|(_, msg)| operation(msg));
+    let asked = io.received.and_then(|(_, msg)| msg.operation());
     for msg in &io.sent {
-        let answers = operation(msg).is_none_or(|id| Some(id) == asked);
+        let answers = msg.operation().is_none_or(|id| Some(id) == asked);
         steps.need("an answer names the operation that asked", answers)?;
         if let Msg::Rows(page) = msg {
             steps.same("the floors of a page", after.floors, page.floors)?;
@@ -52,7 +55,8 @@ impl NodeCall<'_> {
     fn map(&self, at: &At, evidence: [Evidence; 2], steps: &mut Steps) -> Verdict {
         let NodeCall { io, before, after, .. } = *self;
         let registers = [before, after].map(|node| node.register(io.id, at));
-        if registers[1].is_some() && registers[0] != registers[1] {
+        let is_written = registers[0] != registers[1] || before.unsaved(at).is_some();
+        if registers[1].is_some() && is_written && after.unsaved(at).is_none() {
             let saved = io.saved.and_then(|store| store.register(at));
             steps.need("a register is saved", saved == registers[1])?;
         }
@@ -74,6 +78,11 @@ impl NodeCall<'_> {
             it.state.is_tombstone[it.ballots.of(ballot)] = content.value.is_none();
         }
         let version = registers[0].as_ref().map_or(0, |it| it.content.version);
+        if let Some(ceiling) = before.ceiling().filter(|_| io.is_start) {
+            let node = it.nodes.of(&io.id);
+            let (saved, ceiling) = (it.state.promised[node], it.ballots.of(&ceiling));
+            steps.take("restart", it.state.restart(node, saved, ceiling))?;
+        }
         self.change(&mut it, (at, version), [&old, &new], &known.facts, steps)?;
         let node: Node = it.nodes.of(&io.id);
         for fact in &claimed.facts[..sent] {
@@ -104,16 +113,37 @@ impl NodeCall<'_> {
         steps.same("accepted", *ballots.value(state.accepted[node]), new.accepted)?;
         steps.same("is_copy", state.is_copy[node], new.is_copy)?;
         steps.same("floor", *ballots.value(state.floor[node]), new.floor)?;
+        steps.same("fence", *ballots.value(state.fence[node]), new.fence)?;
         let sources = || it.nodes_with(&|state, from| state.source[(node, from)]);
         steps.same("source", state.fetching[node].then(sources), new.sources)?;
-        it.confirm(&known, &claimed, steps)
+        it.confirm(&known, &claimed, steps)?;
+        self.check_unsaved(&mut it, at, steps)
+    }
+
+    /// Checks that the node may restart after the call, if it has a promise only in memory.
+    fn check_unsaved(&self, it: &mut Abstract, at: &At, steps: &mut Steps) -> Verdict {
+        let Some(register) = self.after.unsaved(at) else { return Ok(()) };
+        let stored = self.after.store.register(at);
+        let promised = stored.as_ref().map(|it| it.promised).unwrap_or_default();
+        let is_saved = match stored {
+            Some(stored) => stored == Register { promised, ..register.clone() },
+            None => register.accepted == Ballot::default(),
+        };
+        steps.need("all of a register but its promise is saved", is_saved)?;
+        let [saved, ceiling] =
+            [promised, self.after.ceiling().unwrap_or_default()].map(|of| it.ballots.of(&of));
+        steps.take("restart", it.state.restart(it.nodes.of(&self.io.id), saved, ceiling))
     }
 
     /// Builds the state before the call.
     fn state(&self, at: &At, [old, new]: [&Fields; 2], facts: [&[Fact]; 2]) -> Abstract {
         let mut nodes = old.sources.clone().unwrap_or_default();
         nodes.push(self.io.id);
-        let ballots = [old, new].map(|it| [it.promised, it.accepted, it.floor]).concat();
+        let mut ballots =
+            [old, new].map(|it| [it.promised, it.accepted, it.floor, it.fence]).concat();
+        ballots.extend([self.before, self.after].into_iter().filter_map(Replica::ceiling));
+        let stored = self.after.unsaved(at).and_then(|_| self.after.store.register(at));
+        ballots.extend(stored.map(|it| it.promised));
         let views = [&*self.before.view, &*self.after.view];
         let mut it = Abstract::new(at.0, views, facts, nodes, ballots);
         let Abstract { state, nodes, epochs, ballots, .. } = &mut it;
@@ -124,6 +154,7 @@ impl NodeCall<'_> {
         state.accepted[node] = ballots.of(&old.accepted);
         state.is_copy[node] = old.is_copy;
         state.floor[node] = ballots.of(&old.floor);
+        state.fence[node] = ballots.of(&old.fence);
         state.fetching[node] = old.sources.is_some();
         old.sources.iter().flatten().for_each(|id| state.source[(node, nodes.of(id))] = true);
         // Only `finish_fetch` ends a fetch within an epoch.

@@ -6,6 +6,7 @@
 
 use super::facts::Fact;
 use chainring_model::kv;
+use chainring_model::ring::Memory;
 use chainring_model::ring::{Ballot, Floors, Key, NodeState, Register, Row, Transfer, View};
 use chainring_model::store::Store;
 use stateright::actor::Id;
@@ -57,6 +58,7 @@ pub struct Replica<'a> {
     pub transfers: Cow<'a, BTreeMap<u64, Transfer>>,
     pub unswept: Option<&'a Key>,
     sweeping: Option<&'a BTreeMap<kv::Key, (Ballot, BTreeSet<Id>)>>,
+    memory: Option<&'a Memory>,
 }
 
 /// A node's fields in the specification, for one key.
@@ -65,6 +67,7 @@ pub struct Fields {
     pub accepted: Ballot,
     pub is_copy: bool,
     pub floor: Ballot,
+    pub fence: Ballot,
     /// The sources so far, while the node is fetching. No step reads them at another time.
     pub sources: Option<Vec<Id>>,
 }
@@ -78,7 +81,22 @@ impl<'a> Replica<'a> {
             transfers: Cow::Borrowed(&state.transfers),
             unswept: state.unswept.as_ref(),
             sweeping: Some(&state.sweeping),
+            memory: None,
         }
+    }
+
+    /// Adds the promises that the node keeps in memory.
+    pub fn with(self, memory: &'a Memory) -> Self {
+        Replica { memory: Some(memory), ..self }
+    }
+
+    pub fn ceiling(&self) -> Option<Ballot> {
+        Memory::ceiling_in(|key| self.store.row(key))
+    }
+
+    /// Returns a register, if its promise is only in memory.
+    pub fn unsaved(&self, (at, key): &At) -> Option<&Register> {
+        self.memory?.register(*at, key)
     }
 
     /// Returns what is left of a node after a crash.
@@ -93,12 +111,21 @@ impl<'a> Replica<'a> {
             }
         }
         let (view, transfers) = (Cow::Owned(view), Cow::Owned(transfers));
-        Some(Replica { store, view, floors, transfers, unswept: None, sweeping: None })
+        Some(Replica {
+            store,
+            view,
+            floors,
+            transfers,
+            unswept: None,
+            sweeping: None,
+            memory: None,
+        })
     }
 
     /// Tells whether two states agree in what is durable, apart from the registers.
     pub fn mirrors(&self, other: &Replica) -> bool {
-        self.view == other.view && self.floors == other.floors && self.transfers == other.transfers
+        (&self.view, self.floors, &self.transfers) == (&other.view, other.floors, &other.transfers)
+            && self.ceiling() == other.ceiling()
     }
 
     pub fn transfer(&self, at: u64) -> Option<&Transfer> {
@@ -107,7 +134,8 @@ impl<'a> Replica<'a> {
 
     pub fn register(&self, id: Id, at: &At) -> Option<Register> {
         let has_begun = self.transfer(at.0).is_none_or(|it| it.begun);
-        self.store.register(at).filter(|_| has_begun && self.view.is_replica(at.0, id))
+        let register = self.unsaved(at).cloned().or_else(|| self.store.register(at));
+        register.filter(|_| has_begun && self.view.is_replica(at.0, id))
     }
 
     pub fn fields(&self, at: &At, register: Option<&Register>) -> Fields {
@@ -118,7 +146,9 @@ impl<'a> Replica<'a> {
         });
         let (promised, accepted, is_copy) =
             register.map(|it| (it.promised, it.accepted, !it.voted)).unwrap_or_default();
-        Fields { promised, accepted, is_copy, floor: self.floors.ballot, sources }
+        let (floor, fence) =
+            (self.floors.ballot, self.memory.map(Memory::fence).unwrap_or_default());
+        Fields { promised, accepted, is_copy, floor, fence, sources }
     }
 
     /// Adds the `Held` messages that the node remembers for a key.

@@ -6,7 +6,7 @@ use crate::claim::LISTED_IS_CHOSEN;
 use crate::ring::world::{ProofActor, RingModel, State, SystemAccess};
 use chainring_model::ring::msg::Scan;
 use chainring_model::ring::place::position;
-use chainring_model::ring::{Listed, Msg, RingState};
+use chainring_model::ring::{Listed, Msg};
 use stateright::Property;
 use stateright::actor::{Actor, Command, Id, Out};
 use std::borrow::Cow;
@@ -28,22 +28,31 @@ pub fn is_listed_chosen(
     system: &impl SystemAccess,
     is_ahead: impl Fn(Id) -> bool,
 ) -> bool {
+    let states = Vec::from_iter(system.states());
+    are_pages_chosen(system, |id, scan| {
+        let (index, mut out) = (usize::from(id), Out::new());
+        let state = Some(states[index]).filter(|_| !is_ahead(id))?;
+        actors[index].on_msg(id, &mut Cow::Borrowed(state), id, scan, &mut out);
+        out.into_iter().find_map(|command| match command {
+            Command::Send(_, page @ Msg::Scanned(_)) => Some(page),
+            _ => None,
+        })
+    })
+}
+
+/// Evaluates [`listed_is_chosen`], given a function that has a node answer a `Scan`.
+pub(in crate::ring) fn are_pages_chosen(
+    system: &impl SystemAccess,
+    answer: impl Fn(Id, Msg) -> Option<Msg>,
+) -> bool {
     let nodes = system.nodes();
     let Some(view) = newest_view(&nodes) else { return true };
     let mut listed: Vec<(Id, Listed)> = Vec::new();
-    for (id, (actor, state)) in actors.iter().zip(system.states()).enumerate() {
-        let id = Id::from(id);
-        if !matches!(state, RingState::Node(_)) || is_ahead(id) {
-            continue;
-        }
+    for id in nodes.iter().map(|node| node.id) {
         let scan = Msg::Scan(Scan { epoch: view.epoch, ticket: 0, after: None, limit: u32::MAX });
-        let mut out = Out::new();
-        actor.on_msg(id, &mut Cow::Borrowed(state), id, scan, &mut out);
-        for command in out {
-            if let Command::Send(_, Msg::Scanned(page)) = command {
-                let registers = page.rows.into_iter().filter(|row| row.deadline().is_none());
-                listed.extend(registers.map(|row| (id, row)));
-            }
+        if let Some(Msg::Scanned(page)) = answer(id, scan) {
+            let registers = page.rows.into_iter().filter(|row| row.deadline().is_none());
+            listed.extend(registers.map(|row| (id, row)));
         }
     }
     listed.iter().all(|(id, row)| {

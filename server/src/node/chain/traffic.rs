@@ -77,7 +77,11 @@ impl Traffic for ChainProtocol {
     /// Picks a replica's note to itself that an entry is synced. Without it nothing commits,
     /// wherever the replica is in the chain, and yet it answers its neighbours.
     fn write(src: Id, dst: Id, msg: &chain::Msg) -> Option<Write> {
-        chain::encoding::is_synced(src, dst, msg).then_some(Write { bytes: 0, may_be_lost: false })
+        chain::encoding::is_synced(src, dst, msg).then_some(Write {
+            keys: 1,
+            bytes: 0,
+            may_be_lost: false,
+        })
     }
 
     fn needs(msg: &chain::Msg) -> Option<Needs<Self>> {

@@ -52,6 +52,7 @@ impl Stopping {
 
     /// Hands this node's role over to its peers. Gives up as soon as another node is also stopping.
     pub async fn hand_over<P: Operate>(&mut self, node: &Context<P>) {
+        P::prepare_stop(node);
         let Stopping { heartbeats, peer_stopping_at } = self;
         let alone = async {
             // A long command would be lost with this member's place, and be executed again.

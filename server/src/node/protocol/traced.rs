@@ -3,6 +3,8 @@
 use super::{Protocol, StoreOf, actors_with};
 use crate::config::{Cluster, Tuning};
 use chainring_commands::limits::Memory;
+use chainring_model::kv::OpId;
+use chainring_model::session::Sessions;
 use chainring_runtime::trace::{Made, Traced};
 use stateright::actor::{Envelope, Id};
 use std::marker::PhantomData;
@@ -31,6 +33,10 @@ impl<P: Protocol> Traced for Trace<P> {
 
     fn may_be_proxied(msg: &P::Msg) -> bool {
         P::may_be_proxied(msg)
+    }
+
+    fn parts(msg: &P::Msg) -> Option<Vec<u64>> {
+        P::parts(msg)
     }
 
     fn may_be_postponed(timer: P::Timer) -> bool {
@@ -62,22 +68,24 @@ impl<P: Protocol> Traced for Trace<P> {
     /// free, and a slot is freed when its operation completes or times out. Sequence numbers may
     /// have gaps, because a full inbox drops invocations.
     fn judge(gateway: Id, state: &P::State, msg: &P::Msg) -> Result<bool, String> {
-        let Some((sessions, id)) = P::invoked(state, msg) else { return Ok(false) };
-        let start = sessions.incarnation();
-        if (id.gateway, id.incarnation) != (gateway, start) {
-            let gateway = usize::from(gateway);
-            return Err(format!(
-                "{id:?} does not belong to incarnation {start} of gateway {gateway}"
-            ));
+        let Some((sessions, ids)) = P::invoked(state, msg) else { return Ok(false) };
+        ids.into_iter().try_for_each(|id| check_id(gateway, sessions, id)).map(|()| true)
+    }
+}
+
+fn check_id(gateway: Id, sessions: &dyn Sessions, id: OpId) -> Result<(), String> {
+    let start = sessions.incarnation();
+    if (id.gateway, id.incarnation) != (gateway, start) {
+        let gateway = usize::from(gateway);
+        return Err(format!("{id:?} does not belong to incarnation {start} of gateway {gateway}"));
+    }
+    match sessions.newest(id.lane) {
+        Some((newest, true)) => {
+            Err(format!("{id:?} arrived while #{newest} was in flight in the same request slot"))
         }
-        match sessions.newest(id.lane) {
-            Some((newest, true)) => Err(format!(
-                "{id:?} arrived while #{newest} was in flight in the same request slot"
-            )),
-            Some((newest, false)) if id.seq <= newest => {
-                Err(format!("{id:?} arrived after #{newest} in the same request slot"))
-            }
-            Some(_) | None => Ok(true),
+        Some((newest, false)) if id.seq <= newest => {
+            Err(format!("{id:?} arrived after #{newest} in the same request slot"))
         }
+        Some(_) | None => Ok(()),
     }
 }

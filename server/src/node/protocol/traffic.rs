@@ -13,7 +13,8 @@ use std::time::Duration;
 
 /// A message to a replica without which a client's write cannot finish.
 pub(crate) struct Write {
-    /// The length of its value.
+    /// The number of its keys, and the length of their values.
+    pub keys: usize,
     pub bytes: usize,
     /// Whether it is sent again, at little cost, if it is dropped.
     pub may_be_lost: bool,

@@ -14,7 +14,7 @@ pub(crate) use repairs::Repairs;
 use crate::node::observe::suspicions::SuspicionLog;
 use crate::node::observe::{ActorStatus, Observe};
 use crate::node::protocol::Protocol;
-use crate::node::ring::RingProtocol;
+use crate::node::ring::{RingProtocol, accepts};
 use chainring_model::coordinator;
 use chainring_model::encoding::Route;
 use chainring_model::extension::Packet::Released;
@@ -54,6 +54,8 @@ pub(crate) struct Status {
     pub deciding: bool,
     /// Number of keys that the gateway's client has read in groups.
     pub keys_read_in_groups: u64,
+    /// Number of keys that it has submitted for writing in groups.
+    pub keys_written_in_groups: u64,
 }
 
 /// The observer's private state between an actor's steps.
@@ -116,11 +118,11 @@ impl Observe for RingProtocol {
     }
 
     fn observe(actor: &ActorStatus<Self>, notes: &mut ObserverState, step: &StepOf<'_>) {
-        match step.state {
+        match &step.state.ring {
             RingState::Node(node) => {
                 let deadlines = notes.deadlines.get_or_insert_with(|| actor.status().deadlines);
                 let msg =
-                    if let Event::Deliver { msg, .. } = step.event { msg.released() } else { None };
+                    if let Event::Deliver { msg, .. } = step.event { Some(msg) } else { None };
                 deadlines.observe(step.id, &node.view, &node.store, msg);
                 // Count tombstones only on timer steps. In a ring with coordinators, a timer fires
                 // twice per second.
@@ -171,9 +173,11 @@ impl Observe for RingProtocol {
     /// Skips the messages of single operations, which change no status, unless they carry an expiry
     /// time or the operation log is on.
     fn affects_status(msg: &Self::Msg) -> bool {
+        if deadlines::brought(msg).next().is_some() {
+            return true;
+        }
         let Some(msg) = msg.released() else { return false };
         match msg {
-            Msg::Accept(_) if deadlines::brought(msg).next().is_some() => true,
             Msg::Read(_) | Msg::Prepare(_) | Msg::Accept(_) => log::is_on_for_nodes(),
             Msg::Invoke(_) | Msg::Vote(_) | Msg::Promise(_) | Msg::Accepted(_) => log::is_on(),
             _ => true,
@@ -183,6 +187,6 @@ impl Observe for RingProtocol {
     /// Returns true for writes while the replica has stale keys, since a write may bring such a key
     /// up to date.
     fn awaits(notes: &ObserverState, msg: &Self::Msg) -> bool {
-        matches!(msg, Released(Msg::Accept(_))) && notes.round.misses_keys()
+        !accepts(msg).is_empty() && notes.round.misses_keys()
     }
 }

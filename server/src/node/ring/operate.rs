@@ -18,7 +18,8 @@ use crate::node::ring::RingProtocol;
 use crate::resp::{Executor, Lines, MembershipRequest};
 use crate::status::me;
 use chainring_model::coordinator;
-use chainring_model::extension::Packet::Released;
+use chainring_model::extension::Extension;
+use chainring_model::extension::Packet::{self, Released};
 use chainring_model::ring::msg::Belong;
 use chainring_model::ring::place::is_majority;
 use chainring_model::ring::{Msg, Report, View};
@@ -110,6 +111,12 @@ impl Operate for RingProtocol {
 
     fn status(node: &Context<Self>) -> String {
         status::status(node)
+    }
+
+    fn prepare_stop(node: &Context<Self>) {
+        if let Some(client) = node.clients.first() {
+            client.send(node.node.replica(), Packet::Extension(Extension::Stopping));
+        }
     }
 
     async fn run_background(node: Arc<Context<Self>>) {

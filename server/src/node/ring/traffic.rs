@@ -1,7 +1,7 @@
 //! The ring's implementation of `Traffic`: finds values in messages and rows, and builds liveness
 //! probes.
 
-use super::RingProtocol;
+use super::{RingProtocol, accepts};
 use crate::config::NodeConfig;
 use crate::node::protocol::{Needs, StoreOf, Traffic, Write};
 use chainring_model::busy::{Heard, Policy};
@@ -25,11 +25,10 @@ impl Traffic for RingProtocol {
     const SERVES_BY_QUORUM: bool = true;
 
     fn values(msg: &Self::Msg, mut each: impl FnMut(&[u8], usize)) {
-        let Some(msg) = msg.released() else { return };
-        let copies = match msg {
-            ring::Msg::Accept(accept) => return each(&accept.key, length(&accept.content)),
-            ring::Msg::Rows(fetched) => &fetched.rows,
-            ring::Msg::Copies(repaired) => &repaired.rows,
+        accepts(msg).iter().for_each(|accept| each(&accept.key, length(&accept.content)));
+        let copies = match msg.released() {
+            Some(ring::Msg::Rows(fetched)) => &fetched.rows,
+            Some(ring::Msg::Copies(repaired)) => &repaired.rows,
             _ => return,
         };
         for copy in copies {
@@ -49,39 +48,46 @@ impl Traffic for RingProtocol {
     }
 
     fn replica_store(state: &Self::State) -> Option<&StoreOf<Self>> {
-        let RingState::Node(node) = state else { return None };
+        let RingState::Node(node) = &state.ring else { return None };
         Some(&node.store)
     }
 
     fn release_stored(state: &mut Self::State) {
-        if let RingState::Node(node) = state {
+        if let RingState::Node(node) = &mut state.ring {
             node.store.release_stored();
         }
     }
 
     fn write(_: Id, _: Id, msg: &Self::Msg) -> Option<Write> {
-        let bytes = match msg.released()? {
-            ring::Msg::Prepare(_) => 0,
-            ring::Msg::Accept(accept) => length(&accept.content),
-            _ => return None,
+        let keys = match msg {
+            Packet::Released(ring::Msg::Prepare(_)) => 1,
+            Packet::Extension(Extension::PrepareKeys(prepares)) => prepares.len(),
+            _ => accepts(msg).len(),
         };
-        Some(Write { bytes, may_be_lost: bytes <= SHORT_BYTES })
+        // The keys of a group are sent again one by one.
+        let may_be_lost = accepts(msg).iter().all(|it| length(&it.content) <= SHORT_BYTES);
+        (keys > 0).then(|| Write { keys, bytes: value_bytes(msg), may_be_lost })
     }
 
     fn needs(msg: &Self::Msg) -> Option<Needs<Self>> {
-        let row = |key: &kv::Key| ring::Key::Register(ring::place::position(key), key.clone());
-        if let Packet::Extension(Extension::ReadKeys(read)) = msg {
-            let keys = read.keys.iter().map(|(key, _)| key);
-            let bytes = keys.clone().map(|key| key.len()).sum();
-            return Some(Needs { keys: keys.map(row).collect(), trial: None, bytes });
-        }
-        let (key, bytes) = match msg.released()? {
-            ring::Msg::Read(read) => (&read.key, 0),
-            ring::Msg::Prepare(prepare) => (&prepare.key, 0),
-            ring::Msg::Accept(accept) => (&accept.key, length(&accept.content)),
-            _ => return None,
+        let keys: Vec<&kv::Key> = match msg {
+            Packet::Released(ring::Msg::Read(read)) => vec![&read.key],
+            Packet::Released(ring::Msg::Prepare(prepare)) => vec![&prepare.key],
+            Packet::Extension(Extension::ReadKeys(read)) => {
+                read.keys.iter().map(|(key, _)| key).collect()
+            }
+            Packet::Extension(Extension::PrepareKeys(prepares)) => {
+                prepares.iter().map(|it| &it.prepare.key).collect()
+            }
+            _ => accepts(msg).iter().map(|accept| &accept.key).collect(),
         };
-        Some(Needs { keys: vec![row(key)], trial: None, bytes: bytes + key.len() })
+        let bytes = value_bytes(msg) + keys.iter().map(|key| key.len()).sum::<usize>();
+        let row = |key: &&kv::Key| ring::Key::Register(ring::place::position(key), (*key).clone());
+        (!keys.is_empty()).then(|| Needs {
+            keys: keys.iter().map(row).collect(),
+            trial: None,
+            bytes,
+        })
     }
 
     fn value<'a>(key: &'a ring::Key, row: &ring::Row) -> Option<(&'a [u8], usize)> {
@@ -95,10 +101,13 @@ impl Traffic for RingProtocol {
 
     /// Returns whether a message may give the gateway the value on which it executes commands.
     fn may_take_long(state: &Self::State, msg: &Self::Msg) -> bool {
-        let (RingState::Gateway(_), Some(msg)) = (state, msg.released()) else { return false };
         match msg {
-            ring::Msg::Invoke(invoke) => !invoke.op.is_read(),
-            msg => matches!(msg, ring::Msg::Vote(_) | ring::Msg::Promise(_)),
+            _ if !matches!(state.ring, RingState::Gateway(_)) => false,
+            Packet::Released(ring::Msg::Invoke(invoke)) => !invoke.op.is_read(),
+            Packet::Released(msg) => matches!(msg, ring::Msg::Vote(_) | ring::Msg::Promise(_)),
+            Packet::Extension(msg) => {
+                matches!(msg, Extension::InvokeKeys(_) | Extension::PromiseKeys(_))
+            }
         }
     }
 
@@ -118,6 +127,41 @@ impl Traffic for RingProtocol {
     }
 }
 
+/// Returns the length of the values that a message proposes.
+fn value_bytes(msg: &Packet<ring::Msg>) -> usize {
+    accepts(msg).iter().map(|accept| length(&accept.content)).sum()
+}
+
 fn length(content: &ring::Content) -> usize {
     content.value.as_ref().map_or(0, |value| value.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use chainring_model::ring::group::KeyPrepare;
+    use chainring_model::ring::msg::{Accept, Prepare};
+
+    #[test]
+    fn a_group_is_held_and_dropped_like_its_keys() {
+        let id = kv::OpId { gateway: 9.into(), incarnation: 1, lane: 0, seq: 1 };
+        let (key, ballot) = (kv::Key::from("k"), ring::Ballot::default());
+        let write = |msg| {
+            let write = RingProtocol::write(0.into(), 1.into(), &Packet::Extension(msg));
+            write.map(|it| (it.keys, it.bytes, it.may_be_lost))
+        };
+        let accept = |bytes| {
+            let content =
+                ring::Content { value: Some(vec![0; bytes].into()), ..Default::default() };
+            Accept { id, key: key.clone(), ballot, content, rider: None }
+        };
+        assert_eq!(
+            write(Extension::AcceptKeys(vec![accept(1000); 100])),
+            Some((100, 100_000, true))
+        );
+        assert_eq!(write(Extension::AcceptKeys(vec![accept(100_000)])), Some((1, 100_000, false)));
+        let prepare = KeyPrepare { prepare: Prepare { id, key, ballot }, known: None };
+        assert_eq!(write(Extension::PrepareKeys(vec![prepare; 3])), Some((3, 0, true)));
+        assert_eq!(write(Extension::Synced), None);
+    }
 }

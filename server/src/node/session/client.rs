@@ -40,6 +40,9 @@ const SCAN_RETRY: Duration = Duration::from_millis(500);
 /// Maximum number of buffered responses to one request to list keys. Further responses are dropped.
 const ANSWERS: usize = 64;
 
+/// The outcome of an operation that was never sent, and so has no effect.
+const UNSENT: Outcome = Outcome::Refused(Refusal::Unavailable);
+
 /// A function that sends a message to a local or remote actor. Delivery is not guaranteed.
 pub(crate) type MessageSender<Msg> = dyn Fn(Id, Id, Msg) + Send + Sync;
 
@@ -304,8 +307,6 @@ impl<P: Traffic> GatewayClient<P> {
     /// Executes one operation. With `is_persistent`, a write to a chain has no deadline once it is
     /// sent, so the caller must limit how many such writes are in flight.
     pub async fn invoke(&self, key: Key, op: Op, reads: Reads, is_persistent: bool) -> Outcome {
-        // An operation that was never sent has no effect.
-        const UNSENT: Outcome = Outcome::Refused(Refusal::Unavailable);
         let client = &self.0;
         let incarnation = self.opened().await;
         let is_write = !op.is_read();
@@ -354,6 +355,23 @@ impl<P: Traffic> GatewayClient<P> {
             Outcome::Refused(_) | Outcome::Unknown => {}
         }
         outcome
+    }
+
+    /// Submits small batches of writes in the one message that `pack` makes of their ids. Returns
+    /// where their outcomes arrive, or `None` if there are not `count` free request slots.
+    pub fn invoke_group(
+        &self,
+        count: usize,
+        pack: impl FnOnce(&[OpId]) -> P::Msg,
+    ) -> Option<Vec<oneshot::Receiver<Outcome>>> {
+        let (client, incarnation) = (&self.0, self.incarnation()?);
+        client.lanes.try_acquire_many(count.try_into().ok()?).ok()?.forget();
+        let begun = (0..count).map(|_| client.begin(incarnation, true, false, None));
+        let (ids, outcomes): (Vec<_>, _) = begun.unzip();
+        if !client.to_gateway.try_deliver(client.id, pack(&ids)) {
+            ids.into_iter().for_each(|id| self.returned(id, UNSENT));
+        }
+        Some(outcomes)
     }
 
     /// Lists keys, with retries. Returns `None` if there is no result by the deadline.

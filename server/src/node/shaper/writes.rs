@@ -7,7 +7,7 @@ use chainring_runtime::journal::Activity;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// The most bytes of held messages, each of which counts at least [`OVERHEAD`].
+/// The most bytes of held messages. Each of their keys counts [`OVERHEAD`] more.
 const CAPACITY: usize = 16 << 20;
 const OVERHEAD: usize = 1024;
 /// The bytes that go on for each commit, since only a commit's end shows how full the journal is.
@@ -40,7 +40,7 @@ impl<M> Writes<M> {
 
     /// Keeps a message. If there is no room, drops it or gives it back.
     pub fn hold(&mut self, msg: M, write: Write) -> Option<M> {
-        let bytes = OVERHEAD + write.bytes;
+        let bytes = OVERHEAD * write.keys + write.bytes;
         if self.bytes + bytes > CAPACITY {
             return (!write.may_be_lost).then_some(msg);
         }
@@ -74,7 +74,12 @@ mod tests {
     fn the_queue_is_bounded_drains_in_portions_and_loses_only_what_may_be_lost() {
         let mut writes = Writes::new(Activity::default());
         for start in [0, 3] {
-            let hold = |msg| writes.hold(msg, Write { bytes: CAPACITY / 3, may_be_lost: msg < 4 });
+            let hold = |msg| {
+                writes.hold(
+                    msg,
+                    Write { keys: 4, bytes: CAPACITY / 3 - 2 * OVERHEAD, may_be_lost: msg < 4 },
+                )
+            };
             assert_eq!([1, 2, 3, 4].map(hold), [None, None, None, Some(4)]);
             let released = [0, 0, 1, 2].map(|time| writes.release(IDLE * (start + time)));
             assert_eq!(released, [Some(1), None, Some(2), None]);

@@ -1,82 +1,52 @@
 //! Shows a replay's watcher the steps of the released actors, which know no groups.
 
-use super::RingNode;
-use crate::node::protocol::{Has, StoreOf};
-use crate::node::ring::RingProtocol;
-use chainring_model::extension::{Extension, Grouping, Packet};
+use super::{GroupingNode, RingNode};
+use chainring_model::grouping::Single;
 use chainring_model::ring::encoding::Message;
-use chainring_model::ring::group::{KeyVote, ReadKeys};
-use chainring_model::ring::msg::{Read, Vote};
-use chainring_model::ring::place::position;
-use chainring_model::ring::{Msg, RingState};
 use chainring_runtime::driver::{CommandOf, Event, Step};
 use chainring_runtime::trace::Watcher;
-use stateright::actor::{Command, Id};
+use stateright::actor::{Actor, Command, Id};
 
-type Actor = Grouping<StoreOf<RingProtocol>, Has>;
-type State = RingState<StoreOf<RingProtocol>>;
-
-/// Wraps a watcher, which sees a replica's answer to a group as one read for each key. An
-/// extension without a vote is shown as a message that has no effect.
+/// Wraps a watcher, which sees a group's step as one step for each key. Each has the states before
+/// and after the whole group, and the first has its timers and its save. An extension without a
+/// key is shown as a message that has no effect.
 pub(super) struct ByKey<'a>(pub &'a mut dyn Watcher<RingNode>);
 
-impl Watcher<Actor> for ByKey<'_> {
-    fn starts(&mut self, process: u32, id: Id, actor: &Actor) {
-        self.0.starts(process, id, &actor.0);
+impl Watcher<GroupingNode> for ByKey<'_> {
+    fn starts(&mut self, process: u32, id: Id, grouping: &GroupingNode) {
+        self.0.starts(process, id, &grouping.actor);
     }
 
-    fn sees(&mut self, step: &Step<'_, Actor>, before: &State) {
-        let Step { id, now, state, .. } = *step;
-        let mut show = |event: Event<RingNode>, out: &[CommandOf<RingNode>]| {
-            self.0.sees(&Step { id, now, event: &event, state, out }, before);
-        };
-        let event = match step.event.clone() {
-            Event::Start { storage } => Event::Start { storage },
-            Event::Timeout { timer } => Event::Timeout { timer },
-            Event::Random { random } => Event::Random { random },
-            Event::Deliver { src, msg: Packet::Released(msg) } => Event::Deliver { src, msg },
-            Event::Deliver { src, msg: Packet::Extension(msg) } => {
-                let reads = single_reads(msg, step.out, state);
-                if reads.is_empty() {
-                    show(Event::Deliver { src, msg: Message::Wake.encode() }, &[]);
+    fn sees(&mut self, step: &Step<'_, GroupingNode>, before: &<GroupingNode as Actor>::State) {
+        let Step { id, now, event, state, out } = *step;
+        let received = if let Event::Deliver { msg, .. } = event { Some(msg) } else { None };
+        let sent = out.iter().filter_map(|command| match command {
+            Command::Send(dst, msg) => Some((*dst, msg)),
+            _ => None,
+        });
+        let mut commands = Vec::from_iter(out.iter().filter_map(without_message));
+        for Single { received, sent } in Single::split(before, received, sent) {
+            let event = &match event {
+                Event::Start { storage } => Event::Start { storage: storage.clone() },
+                Event::Timeout { timer } => Event::Timeout { timer: *timer },
+                Event::Random { .. } => Event::Random { random: () },
+                Event::Deliver { src, .. } => {
+                    let msg = received.unwrap_or_else(|| Message::Wake.encode());
+                    Event::Deliver { src: *src, msg }
                 }
-                for (read, vote) in reads {
-                    let event = Event::Deliver { src, msg: Msg::Read(read) };
-                    show(event, &[Command::Send(src, Msg::Vote(vote))]);
-                }
-                return;
-            }
-        };
-        show(event, &Vec::from_iter(step.out.iter().filter_map(released)));
+            };
+            commands.extend(sent.into_iter().map(|(dst, msg)| Command::Send(dst, msg)));
+            self.0.sees(&Step { id, now, event, state: &state.ring, out: &commands }, &before.ring);
+            commands.clear();
+        }
     }
 }
 
-/// Lists the reads that a group's votes stand for. A value that was not wanted comes from `state`.
-fn single_reads(msg: Extension, out: &[CommandOf<Actor>], state: &State) -> Vec<(Read, Vote)> {
-    let (
-        Extension::ReadKeys(ReadKeys { epoch, id, keys }),
-        [Command::Send(_, Packet::Extension(Extension::Votes(answer)))],
-        RingState::Node(node),
-    ) = (msg, out, state)
-    else {
-        return Vec::new();
-    };
-    let votes = keys.into_iter().zip(answer.votes.iter().cloned());
-    let reads = votes.filter_map(|((key, wants_value), vote)| {
-        let KeyVote { accepted, voted, value } = vote?;
-        let value =
-            if wants_value { value } else { node.register(position(&key), &key).content.value };
-        Some((Read { epoch, id, key }, Vote { epoch, id: answer.id, accepted, voted, value }))
-    });
-    reads.collect()
-}
-
-fn released(command: &CommandOf<Actor>) -> Option<CommandOf<RingNode>> {
+fn without_message(command: &CommandOf<GroupingNode>) -> Option<CommandOf<RingNode>> {
     Some(match command {
-        Command::Send(dst, msg) => Command::Send(*dst, msg.released()?.clone()),
         Command::SetTimer(timer, delay) => Command::SetTimer(*timer, delay.clone()),
         Command::CancelTimer(timer) => Command::CancelTimer(*timer),
         Command::Save(store) => Command::Save(store.clone()),
-        Command::ChooseRandom(..) => return None,
+        Command::Send(..) | Command::ChooseRandom(..) => return None,
     })
 }

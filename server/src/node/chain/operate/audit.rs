@@ -146,12 +146,7 @@ impl Audit<'_> {
                     self.link.replica.try_deliver(own, audit::resync(view.epoch));
                 }
             }
-            Extension::AuditAnswer { .. }
-            | Extension::Busy
-            | Extension::Backlog
-            | Extension::Executing { .. }
-            | Extension::ReadKeys(_)
-            | Extension::Votes(_) => {}
+            _ => {} // the node's listener passes on only the audit's messages
         }
     }
 

@@ -6,7 +6,9 @@
 //! All arcs are scanned once after startup. The tracked times are only hints: an error affects
 //! performance, but never a reply.
 
+use crate::node::ring::accepts;
 use crate::node::ring::machine::named;
+use chainring_model::extension::Packet;
 use chainring_model::kv::{self, Value};
 use chainring_model::ring::place::position;
 use chainring_model::ring::{Content, Key, Msg, Row, View};
@@ -54,14 +56,14 @@ struct Arcs {
 }
 
 /// Returns the key and expiry time of each expiring value that `msg` carries to a replica.
-pub(super) fn brought(msg: &Msg) -> impl Iterator<Item = (&kv::Key, i64)> {
-    let (accepted, copies) = match msg {
-        Msg::Accept(accept) => (Some((&accept.key, &accept.content)), &[][..]),
-        Msg::Rows(fetched) => (None, &fetched.rows[..]),
-        Msg::Copies(repaired) => (None, &repaired.rows[..]),
-        _ => (None, &[][..]),
+pub(super) fn brought(msg: &Packet<Msg>) -> impl Iterator<Item = (&kv::Key, i64)> {
+    let copies = match msg.released() {
+        Some(Msg::Rows(fetched)) => &fetched.rows[..],
+        Some(Msg::Copies(repaired)) => &repaired.rows[..],
+        _ => &[],
     };
-    let all = accepted.into_iter().chain(copies.iter().map(|copy| (&copy.key, &copy.content)));
+    let accepted = accepts(msg).iter().map(|accept| (&accept.key, &accept.content));
+    let all = accepted.chain(copies.iter().map(|copy| (&copy.key, &copy.content)));
     all.filter_map(|(key, content)| Some((key, content.value.as_ref()?.deadline()?)))
 }
 
@@ -87,7 +89,7 @@ impl Deadlines {
         id: Id,
         view: &View,
         store: &impl Store<Key, Row>,
-        msg: Option<&Msg>,
+        msg: Option<&Packet<Msg>>,
     ) {
         let mut arcs = self.arcs();
         for (key, deadline) in msg.into_iter().flat_map(brought) {
@@ -199,7 +201,7 @@ mod tests {
         let (accepted, content) = (Default::default(), content(Some(20)));
         let rows = vec![Copied { key: "new".into(), accepted, voted: true, content }];
         let copies = Msg::Copies(Copies { epoch: 1, rows, rest: Vec::new(), then: None });
-        deadlines.observe(id, &view, &store, Some(&copies));
+        deadlines.observe(id, &view, &store, Some(&Packet::Released(copies)));
         assert_eq!(due(&store, 21), 1);
         assert_eq!(due(&store, 100 + GRACE), 2001, "what is still there is found again");
     }

@@ -5,7 +5,7 @@
 
 use super::StepOf;
 use crate::node::protocol::StoreOf;
-use crate::node::ring::RingProtocol;
+use crate::node::ring::{RingProtocol, accepts};
 use chainring_model::extension::Packet::Released;
 use chainring_model::kv::Key;
 use chainring_model::ring::msg::{Accept, Compared, Copies, Want};
@@ -84,11 +84,10 @@ impl Round {
                     self.remove_if_stored(node, &row.key, row.accepted, &row.content);
                 }
             }
-            Event::Deliver {
-                msg: Released(Msg::Accept(Accept { key, ballot, content, .. })),
-                ..
-            } if self.misses_keys() => {
-                self.remove_if_stored(node, key, *ballot, content);
+            Event::Deliver { msg, .. } if self.misses_keys() && !accepts(msg).is_empty() => {
+                for Accept { key, ballot, content, .. } in accepts(msg) {
+                    self.remove_if_stored(node, key, *ballot, content);
+                }
             }
             _ => return,
         }
@@ -168,7 +167,7 @@ mod tests {
         node.walk.upto = Some((1, key.clone()));
         let (mut round, mut results) = (Round::default(), Repairs::default());
         let mut behind = |node: &NodeState<_>, event: Event<_>| {
-            let state = chainring_model::ring::RingState::Stopped;
+            let state = chainring_model::ring::RingState::Stopped.into();
             let step = StepOf { id, now: Duration::ZERO, event: &event, state: &state, out: &[] };
             round.observe(&step, node, &mut results);
             results.behind

@@ -4,7 +4,7 @@
 //! Each key has at most one batch in flight, so the node's clients never preempt each other's
 //! ballots. A run for an idle key is sent immediately, and runs that arrive meanwhile form the next
 //! batch. A batch is read-only if all of its runs are. Batches for different keys are sent in
-//! groups: see [`pace`](super::pace), and for reads [`groups`](super::groups).
+//! groups: see [`pace`](super::pace), and [`groups`](super::groups).
 
 use super::groups::{Groups, KeyBatch};
 use super::pace::Pace;
@@ -19,9 +19,10 @@ use futures_util::future::{FutureExt, OptionFuture};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 
 /// Pause before a key's next batch, after a write batch from several clients took longer than
 /// [`SLOW`]. It lets those clients' next commands join the next batch, and gives other gateways
@@ -55,8 +56,15 @@ pub(super) async fn gather(
     let mut queues = Queues { client: &client, waiting, paces, hottest: None };
     let (mut in_flight, mut resting) = (FuturesUnordered::new(), FuturesUnordered::new());
     let (mut arrived, mut ready, mut alone) = (Vec::new(), Vec::new(), Vec::new());
+    // Tokio makes system calls for a timer that is due before all others. So this one is not
+    // cancelled, and may fire in vain.
+    let (mut timer, mut is_set) = (pin!(sleep(Duration::ZERO)), false);
     loop {
         let due = queues.paces.iter().filter_map(Pace::due).chain(groups.due()).min();
+        if let Some(due) = due.filter(|&due| !is_set || due < timer.deadline()) {
+            timer.as_mut().reset(due);
+            is_set = true;
+        }
         tokio::select! {
             biased;
             Some(answer) = groups.next_answer() => {
@@ -83,7 +91,7 @@ pub(super) async fn gather(
             }
             Some(key) = resting.next() => queues.go_on(key),
             count = runs.recv_many(&mut arrived, usize::MAX) => if count == 0 { return },
-            Some(()) = OptionFuture::from(due.map(sleep_until)) => {}
+            () = &mut timer, if is_set => is_set = false,
         }
         let now = Instant::now();
         for mut run in arrived.drain(..).chain(std::iter::from_fn(|| runs.try_recv().ok())) {
@@ -93,10 +101,15 @@ pub(super) async fn gather(
             }
         }
         queues.take_ready(now, &mut ready);
-        groups.send(&mut ready);
+        groups.write(&mut ready, &unknown, |batch, outcome| {
+            let outcome = outcome.map(|outcome| (batch, outcome.unwrap_or(Outcome::Unknown)));
+            in_flight.push(outcome.left_future());
+        });
+        groups.read(&mut ready);
         groups.expire(now, &mut alone);
         for batch in alone.drain(..).chain(ready.drain(..)) {
-            in_flight.push(call(&client, &unknown, batch));
+            // Boxed, to keep the future of a write in a group small.
+            in_flight.push(Box::pin(call(&client, &unknown, batch)).right_future());
         }
     }
 }

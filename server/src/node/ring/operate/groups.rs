@@ -1,22 +1,24 @@
-//! Reads the short values of many keys in one exchange with each replica.
+//! Reads and writes the short values of many keys with shared messages.
 //!
 //! The model's `ring/group.rs` decides each key. This module chooses the batches that take part,
-//! sends the requests, and ends the wait.
+//! sends the requests, and ends the wait of reads.
 
+use super::unknown_sizes::UnknownSizes;
 use crate::node::operate::Context;
 use crate::node::ring::observe::logs_operations;
 use crate::node::ring::{RingProtocol, machine};
 use crate::node::session::batches::Runs;
 use crate::resp::LARGE;
-use chainring_model::extension::Extension;
+use chainring_model::extension::{Extension, Packet};
 use chainring_model::kv::{Key, Op, OpId, Outcome};
 use chainring_model::ring::group::{GroupRead, MAX_KEYS, MAX_VALUE_BYTES, Verdict, Votes};
+use chainring_model::ring::msg::Invoke;
 use stateright::actor::Id;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 /// Maximum number of groups in flight, which bounds the memory of their answers.
@@ -25,7 +27,7 @@ const GROUPS: usize = 8;
 /// Capacity of the queue of answers. Further ones are dropped, like lost messages.
 const ANSWERS: usize = 256;
 
-/// Maximum size of a batch's commands. They run on the node's thread, outside an actor's step.
+/// Maximum size of a batch's commands. Those of a whole group run without a break.
 const BATCH_BYTES: usize = 4 << 10;
 
 /// How long a group waits for votes, beyond two round trips.
@@ -44,7 +46,7 @@ pub(super) struct KeyBatch {
     pub sent: Instant,
 }
 
-/// A node's groups of reads in flight.
+/// A node's groups of reads in flight. The gateway keeps those of writes.
 pub(super) struct Groups {
     node: Arc<Context<RingProtocol>>,
     answers: mpsc::Receiver<(Id, Votes)>,
@@ -68,24 +70,63 @@ impl Groups {
         Groups { node, answers, newest: 0, in_flight: BTreeMap::new() }
     }
 
-    /// Sends those of `batches` that can be read in groups, and leaves the others there.
-    ///
-    /// A single read gains nothing from a group, and in a cold store all keys would wait for the
-    /// disk. The log of operations and the spans of traces come from the gateway's steps, so with
-    /// either of them every key is read alone.
-    pub fn send(&mut self, batches: &mut Vec<KeyBatch>) {
-        let is_cold = self.node.activity.is_cold.load(Relaxed);
-        if batches.len() < 2 || is_cold || logs_operations() || self.node.members.tuning.has_spans()
-        {
+    /// Tells whether the node sends groups. In a cold store all keys would wait for the disk. The
+    /// log of operations and the spans of traces come from the steps of single keys.
+    fn are_in_use(&self) -> bool {
+        self.node.level.in_use().groups_keys()
+            && !self.node.activity.is_cold.load(Relaxed)
+            && !logs_operations()
+            && !self.node.members.tuning.has_spans()
+    }
+
+    fn is_small(&self, batch: &KeyBatch) -> bool {
+        batch.op.bytes() <= BATCH_BYTES
+            && batch.runs.iter().all(|(run, _)| run.scripts.is_empty())
+            && self.node.registry.sizes().of(&batch.key) == 0
+    }
+
+    /// Submits those of `batches` that can be written in groups, and leaves the others there. Calls
+    /// `begun` with each, and with where its outcome arrives. Even a single write saves a sync.
+    pub fn write(
+        &self,
+        batches: &mut Vec<KeyBatch>,
+        unknown: &UnknownSizes,
+        mut begun: impl FnMut(KeyBatch, oneshot::Receiver<Outcome>),
+    ) {
+        if batches.iter().all(|it| it.op.is_read()) || !self.are_in_use() {
             return;
         }
-        let sizes = self.node.registry.sizes();
-        let may_join = |it: &mut KeyBatch| {
-            it.op.is_read()
-                && it.op.bytes() <= BATCH_BYTES
-                && it.runs.iter().all(|(run, _)| run.scripts.is_empty())
-                && sizes.of(&it.key) == 0
-        };
+        let may_join =
+            |it: &mut KeyBatch| !it.op.is_read() && self.is_small(it) && !unknown.includes(&it.key);
+        let mut members: Vec<_> = batches.extract_if(.., may_join).collect();
+        while !members.is_empty() {
+            let count = members.len().min(MAX_KEYS);
+            let invoke = |(id, it): (&OpId, &KeyBatch)| Invoke {
+                id: *id,
+                key: it.key.clone(),
+                op: it.op.clone(),
+            };
+            let pack = |ids: &[OpId]| {
+                Packet::Extension(Extension::InvokeKeys(
+                    ids.iter().zip(&members).map(invoke).collect(),
+                ))
+            };
+            let Some(outcomes) = self.node.clients[0].invoke_group(count, pack) else { break };
+            members.drain(..count).zip(outcomes).for_each(|(batch, outcome)| begun(batch, outcome));
+            if let Some(gateway) = self.node.gateway(0) {
+                gateway.update(|status| status.keys_written_in_groups += count as u64);
+            }
+        }
+        batches.append(&mut members);
+    }
+
+    /// Sends those of `batches` that can be read in groups, and leaves the others there. A single
+    /// read gains nothing from a group.
+    pub fn read(&mut self, batches: &mut Vec<KeyBatch>) {
+        if batches.len() < 2 || !self.are_in_use() {
+            return;
+        }
+        let may_join = |it: &mut KeyBatch| it.op.is_read() && self.is_small(it);
         let mut members: Vec<_> = batches.extract_if(.., may_join).collect();
         while !members.is_empty() {
             let first = members.len().saturating_sub(MAX_KEYS);
@@ -100,7 +141,7 @@ impl Groups {
     /// Sends a group's requests, if there may be another group. Returns its sequence number.
     fn start(&mut self, members: &[KeyBatch]) -> Option<(u64, GroupRead)> {
         let (client, level) = (&self.node.clients[0], self.node.level.in_use());
-        if self.in_flight.len() >= GROUPS || !level.reads_in_groups() {
+        if self.in_flight.len() >= GROUPS {
             return None;
         }
         let gateway = self.node.gateway(0)?;

@@ -49,7 +49,9 @@ pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
         ]);
     }
     if let Some(actor) = node.gateway(0) {
-        lines.push(line("keys_read_in_groups", actor.status().keys_read_in_groups.to_string()));
+        let status = actor.status();
+        lines.push(line("keys_read_in_groups", status.keys_read_in_groups.to_string()));
+        lines.push(line("keys_written_in_groups", status.keys_written_in_groups.to_string()));
     }
     if let Some(actor) = node.coordinator() {
         let status = actor.status();

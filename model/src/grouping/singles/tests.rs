@@ -1,0 +1,66 @@
+use super::*;
+use crate::grouping::tests::*;
+use crate::ring::Register;
+use crate::ring::group::KeyPrepare;
+use crate::ring::msg::Accepted;
+
+/// Delivers a message, and splits the step.
+fn split(actor: &mut Lone, src: usize, msg: Packet<Msg>) -> Vec<Single> {
+    let (before, sent) = (actor.state.clone(), actor.hears(src, msg.clone()));
+    Single::split(&before, Some(&msg), sent.iter().map(|(dst, msg)| (Id::from(*dst), msg)))
+}
+
+/// Checks that each part is the step that the actor takes for the part's message alone.
+fn assert_like_single_steps(start: impl Fn() -> Lone, src: usize, msg: Packet<Msg>) {
+    let (parts, mut alone) = (split(&mut start(), src, msg), start());
+    assert_eq!(parts.len(), 2);
+    for part in parts {
+        let msg = Packet::Released(part.received.clone().unwrap());
+        assert!(!part.sent.is_empty() || matches!(part.received, Some(Msg::Accepted(_))));
+        assert_eq!(split(&mut alone, src, msg), [part]);
+    }
+}
+
+fn holder() -> Lone {
+    let held =
+        Register { promised: ballot(1), accepted: ballot(1), voted: true, content: content(3) };
+    node(&[(0, held.clone()), (1, Register { content: content(4), ..held })])
+}
+
+#[test]
+fn a_nodes_groups_split_into_single_steps_with_the_contents_that_they_left_out() {
+    let keys = vec![("x".into(), true), ("y".into(), false)];
+    let read = Extension::ReadKeys(ReadKeys { epoch: 1, id: id(0), keys });
+    let prepares =
+        [0, 1].map(|key| KeyPrepare { prepare: prepare(key, 2), known: Some(ballot(1)) });
+    for msg in [read, Extension::PrepareKeys(prepares.into())] {
+        assert_like_single_steps(holder, GATEWAY, Packet::Extension(msg));
+    }
+    assert_eq!(split(&mut holder(), 0, Packet::Extension(Extension::Synced)), [Single::default()]);
+}
+
+#[test]
+fn a_gateways_groups_split_into_single_steps() {
+    let half_way = || {
+        let mut gateway = writing(7, view()).0;
+        gateway.hears(
+            0,
+            promises(
+                vec![promise(0, Some(0), Some(content(2))), promise(1, Some(0), Some(content(3)))],
+                true,
+            ),
+        );
+        gateway
+    };
+    let others = promises(vec![promise(0, Some(0), None), promise(1, None, None)], true);
+    let contents =
+        split(&mut half_way(), 1, others.clone()).into_iter().map(|it| match it.received {
+            Some(Msg::Promise(promise)) => promise.content,
+            other => panic!("{other:?}"),
+        });
+    assert!(contents.eq([content(2), Content::default()]));
+    assert_like_single_steps(half_way, 1, others);
+    let votes = [0, 1].map(|key| Accepted { id: id(key), ballot: ballot(1) });
+    assert_like_single_steps(half_way, 1, Packet::Extension(Extension::AcceptedKeys(votes.into())));
+    assert_eq!(invokes().singles(|_| Content::default()).len(), 2);
+}

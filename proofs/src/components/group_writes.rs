@@ -1,0 +1,130 @@
+//! Small rings whose clients write in groups, and whose nodes keep their promises in memory.
+
+use super::System;
+use crate::claim::Claim;
+use crate::refinement::REFINES;
+use crate::ring::groups::properties::{self, ON_DISK, Unpacked};
+use crate::ring::groups::{Model, Searched, model};
+use crate::ring::{Client, Mortal, Planted, Setup};
+use chainring_model::extension::{Extension, Packet};
+use chainring_model::kv::Op;
+use chainring_model::ring::MemoryRule;
+use chainring_model::ring::{Ballot, Timer};
+use stateright::Property;
+use stateright::actor::{ActorModelAction, Envelope};
+
+const COUNT: Op = Op::Increment(1);
+
+pub(super) fn systems() -> [System; 5] {
+    use MemoryRule::*;
+    [
+        System::new(
+            "group-writes",
+            "3 nodes with slow disks, of which 1 crashes once; 1 group that writes a key which \
+             they have, and a new one; 1 attempt; no resend",
+            6_207,
+            writes,
+            &[],
+        ),
+        System::new(
+            "group-rivals",
+            "1 node with a slow disk, which crashes once; 2 gateways write 1 key, with 2 attempts",
+            37_693,
+            rivals,
+            &[
+                ("a restarted node has no fence", AcceptFenced, Claim::Linearizable.name()),
+                ("a promise leaves before its ceiling is synced", CeilingSynced, ON_DISK),
+                ("a promise reports a vote that is not synced", RegisterSynced, ON_DISK),
+            ],
+        ),
+        System::new(
+            "group-stop",
+            "1 node, which is told that it stops, and crashes twice; 2 gateways write 1 key; 1 \
+             attempt; no resend",
+            5_324,
+            stop,
+            &[(
+                "a node lowers its ceiling with promises in memory",
+                SavedAtStop,
+                Claim::Linearizable.name(),
+            )],
+        ),
+        System::new(
+            "group-crash",
+            "2 nodes with slow disks, of which 1 crashes once; 2 gateways write 1 key, one of \
+             them without a group; 1 attempt; no resend",
+            4_949,
+            crash,
+            &[],
+        ),
+        System::new(
+            "group-purge",
+            "2 nodes, of which 1 crashes once; a tombstone is copied and purged beside a write; 1 \
+             attempt; no resend",
+            11_791,
+            purge,
+            &[
+                ("a tombstone below the fence is purged", PurgeFenced, REFINES),
+                ("a copy below the fence counts as held", CopyFenced, REFINES),
+            ],
+        ),
+    ]
+}
+
+/// Adds the properties and the bounds that all these models have.
+fn searched(setup: &Setup, single: &[usize], without: Option<MemoryRule>) -> Model {
+    let model = model(setup, single, without)
+        .slow_disks(setup.mortal().into_iter().filter(|_| setup.syncs));
+    let finishes = Property::sometimes("all writes return", |model: &Model, state: &Searched| {
+        let mut actors = model.actors().iter().zip(&state.system.actor_states);
+        actors.all(|(actor, state)| actor.is_finished(state))
+    });
+    properties::of_search().into_iter().chain([finishes]).fold(model, Model::property)
+}
+
+fn without_resends(model: Model) -> Model {
+    model.scope(|_, action| !matches!(action, ActorModelAction::Timeout(_, Timer::Resend(_))))
+}
+
+fn restarts_with_fence() -> Property<Model> {
+    Property::sometimes("a node restarts with a fence", |_, state: &Searched| {
+        state.system.actor_states.iter().any(|it| it.grouping.memory.fence() > Ballot::default())
+    })
+}
+
+fn writes(without: Option<MemoryRule>) -> Model {
+    let mut client = Client::new(0, [COUNT]);
+    client.ops.push(("y".into(), COUNT));
+    let setup = Setup::new([client]).planted(0..3, Planted::value(0, "1")).attempts(1);
+    let is_shared = Property::sometimes("two keys share a proposal", |_, state: &Searched| {
+        Unpacked::of(&state.system).widest_proposal() == 2
+    });
+    let setup = setup.crashes(1, Mortal::Nodes).syncs();
+    without_resends(searched(&setup, &[], without)).property(is_shared)
+}
+
+fn rivals(without: Option<MemoryRule>) -> Model {
+    let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT])));
+    let setup = Setup { nodes: 1, ring: vec![0], ..setup }.crashes(1, Mortal::Nodes).syncs();
+    searched(&setup, &[], without).property(restarts_with_fence())
+}
+
+fn stop(without: Option<MemoryRule>) -> Model {
+    let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
+    let setup = Setup { nodes: 1, ring: vec![0], ..setup }.crashes(2, Mortal::Nodes).syncs();
+    let (src, dst, msg) = (1.into(), 0.into(), Packet::Extension(Extension::Stopping));
+    let model = searched(&setup, &[], without).in_flight([Envelope { src, dst, msg }]);
+    without_resends(model).property(restarts_with_fence())
+}
+
+fn crash(without: Option<MemoryRule>) -> Model {
+    let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
+    let setup = setup.of_two().crashes(1, Mortal::Nodes).syncs();
+    without_resends(searched(&setup, &[1], without)).property(restarts_with_fence())
+}
+
+fn purge(without: Option<MemoryRule>) -> Model {
+    let setup = Setup::new([Client::new(0, [COUNT])]).of_two().attempts(1).sweeps();
+    let setup = setup.planted([0], Planted::tombstone(1)).crashes(1, Mortal::Nodes);
+    without_resends(searched(&setup, &[], without)).property(restarts_with_fence())
+}

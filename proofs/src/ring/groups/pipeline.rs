@@ -1,0 +1,92 @@
+//! A client that sends its writes in groups, as a node does for its connections.
+
+use chainring_model::extension::{Extension, Packet};
+use chainring_model::kv::{Key, Op, OpId};
+use chainring_model::ring::msg::{Invoke, Opened, Return};
+use chainring_model::ring::{Msg, Script};
+use stateright::actor::Id;
+use std::collections::BTreeSet;
+
+/// The most operations of one step.
+const WIDTH: u32 = 3;
+
+/// A client that invokes operations on different keys together, and then waits for all of them.
+#[derive(Clone, Debug)]
+pub struct Pipeline {
+    pub gateway: Id,
+    first_lane: u32,
+    steps: Vec<Vec<(Key, Op)>>,
+}
+
+/// The progress of a [`Pipeline`].
+#[derive(Clone, Debug, Default, Hash, PartialEq)]
+pub struct Progress {
+    /// The number of times that the gateway has restarted.
+    restarts: u32,
+    /// The number of steps so far, which is the sequence number of the operations in flight.
+    steps: usize,
+    open: BTreeSet<OpId>,
+}
+
+impl Pipeline {
+    /// Takes a script's operations, as many in each step as have different keys.
+    pub fn of(script: &Script) -> Self {
+        let mut steps = Vec::<Vec<(Key, Op)>>::new();
+        for op in script.ops.iter().cloned() {
+            let has_room = |step: &&mut Vec<(Key, Op)>| {
+                step.len() < WIDTH as usize && step.iter().all(|(key, _)| *key != op.0)
+            };
+            match steps.last_mut().filter(has_room) {
+                Some(step) => step.push(op),
+                None => steps.push(vec![op]),
+            }
+        }
+        // The gateway's scripts have the lowest request slots.
+        Pipeline { gateway: script.gateway, first_lane: (script.lane + 2) * WIDTH, steps }
+    }
+
+    /// Begins the next step, and returns its messages to the gateway.
+    pub fn invoke_next(&self, progress: &mut Progress) -> Vec<Packet<Msg>> {
+        progress.open.clear();
+        let Some(step) = self.steps.get(progress.steps) else { return Vec::new() };
+        progress.steps += 1;
+        let (gateway, incarnation, seq) =
+            (self.gateway, progress.restarts + 1, progress.steps as u64);
+        let invoke =
+            |(lane, (key, op))| Invoke { id: OpId { gateway, incarnation, lane, seq }, key, op };
+        let invokes = (self.first_lane..).zip(step.iter().cloned()).map(invoke);
+        let (reads, writes): (Vec<_>, Vec<_>) = invokes.partition(|it| it.op.is_read());
+        progress.open.extend(reads.iter().chain(&writes).map(|it| it.id));
+        let group =
+            (!writes.is_empty()).then_some(Packet::Extension(Extension::InvokeKeys(writes)));
+        reads.into_iter().map(|read| Packet::Released(Msg::Invoke(read))).chain(group).collect()
+    }
+
+    /// Handles a message that [concerns](Progress::is_concerned) the client.
+    pub fn on_msg(&self, progress: &mut Progress, msg: &Packet<Msg>) -> Vec<Packet<Msg>> {
+        match msg.released() {
+            Some(Msg::Return(Return { id, .. })) => _ = progress.open.remove(id),
+            Some(Msg::Opened(Opened { incarnation })) => {
+                progress.restarts = incarnation - 1;
+                progress.open.clear();
+            }
+            _ => {}
+        }
+        if progress.open.is_empty() { self.invoke_next(progress) } else { Vec::new() }
+    }
+
+    pub fn is_finished(&self, progress: &Progress) -> bool {
+        progress.open.is_empty() && progress.steps == self.steps.len()
+    }
+}
+
+impl Progress {
+    /// Tells whether a message ends an operation in flight, or announces a restart of the gateway.
+    pub fn is_concerned(&self, msg: &Packet<Msg>) -> bool {
+        match msg.released() {
+            Some(Msg::Return(Return { id, .. })) => self.open.contains(id),
+            Some(Msg::Opened(Opened { incarnation })) => *incarnation > self.restarts + 1,
+            _ => false,
+        }
+    }
+}
