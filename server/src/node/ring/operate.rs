@@ -3,6 +3,7 @@
 mod backend;
 mod batches;
 mod groups;
+mod hedge;
 mod keyless;
 mod lists;
 mod pace;

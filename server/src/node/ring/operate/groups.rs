@@ -3,6 +3,7 @@
 //! The model's `ring/group.rs` decides each key. This module chooses the batches that take part,
 //! sends the requests, and ends the wait of reads.
 
+use super::hedge::Hedge;
 use super::unknown_sizes::UnknownSizes;
 use crate::node::operate::Context;
 use crate::node::ring::observe::logs_operations;
@@ -11,7 +12,9 @@ use crate::node::session::batches::Runs;
 use crate::resp::LARGE;
 use chainring_model::extension::{Extension, Packet};
 use chainring_model::kv::{Key, Op, OpId, Outcome};
-use chainring_model::ring::group::{GroupRead, MAX_KEYS, MAX_VALUE_BYTES, Verdict, Votes};
+use chainring_model::ring::group::{
+    GroupRead, MAX_KEYS, MAX_VALUE_BYTES, ReadKeys, Verdict, Votes,
+};
 use chainring_model::ring::msg::Invoke;
 use stateright::actor::Id;
 use std::collections::BTreeMap;
@@ -32,6 +35,9 @@ const BATCH_BYTES: usize = 4 << 10;
 
 /// How long a group waits for votes, beyond two round trips.
 const PATIENCE: Duration = Duration::from_millis(100);
+
+/// How long it waits before it asks all replicas, beyond two round trips.
+const HEDGE_DELAY: Duration = Duration::from_millis(10);
 
 // The node learns which values are large, and keeps their keys out of later groups.
 const _: () = assert!(MAX_VALUE_BYTES == LARGE);
@@ -54,6 +60,7 @@ pub(super) struct Groups {
     newest: u64,
     /// The groups by their sequence numbers.
     in_flight: BTreeMap<u64, Group>,
+    hedge: Hedge,
 }
 
 struct Group {
@@ -61,13 +68,18 @@ struct Group {
     /// The batches whose keys have no verdict yet.
     batches: Vec<Option<KeyBatch>>,
     due: Instant,
+    /// The requests that are sent only if the others do not decide all keys by `spare_due`.
+    spare: Vec<(Id, ReadKeys)>,
+    spare_due: Instant,
+    /// The number of requests that were sent and have no answer.
+    unanswered: usize,
 }
 
 impl Groups {
     pub fn new(node: Arc<Context<RingProtocol>>) -> Self {
         let (queue, answers) = mpsc::channel(ANSWERS);
         node.clients[0].on_votes(move |src, votes| _ = queue.try_send((src, votes)));
-        Groups { node, answers, newest: 0, in_flight: BTreeMap::new() }
+        Groups { node, answers, newest: 0, in_flight: BTreeMap::new(), hedge: Hedge::default() }
     }
 
     /// Tells whether the node sends groups. In a cold store all keys would wait for the disk. The
@@ -130,31 +142,31 @@ impl Groups {
         let mut members: Vec<_> = batches.extract_if(.., may_join).collect();
         while !members.is_empty() {
             let first = members.len().saturating_sub(MAX_KEYS);
-            let Some((seq, read)) = self.start(&members[first..]) else { break };
-            let due = members[first].sent + PATIENCE + self.node.clients[0].round_trip() * 2;
-            let batches = members.drain(first..).map(Some).collect();
-            self.in_flight.insert(seq, Group { read, batches, due });
+            let Some((read, mut requests)) = self.start(&members[first..]) else { break };
+            let batches: Vec<_> = members.drain(first..).map(Some).collect();
+            let spare =
+                self.hedge.take_spare(&mut requests, batches.len(), self.node.node.replica());
+            let late = Instant::now() + self.node.clients[0].round_trip() * 2;
+            let (due, spare_due, unanswered) =
+                (late + PATIENCE, late + HEDGE_DELAY, requests.len());
+            send(&self.node, requests);
+            self.in_flight
+                .insert(self.newest, Group { read, batches, due, spare, spare_due, unanswered });
         }
         batches.append(&mut members);
     }
 
-    /// Sends a group's requests, if there may be another group. Returns its sequence number.
-    fn start(&mut self, members: &[KeyBatch]) -> Option<(u64, GroupRead)> {
-        let (client, level) = (&self.node.clients[0], self.node.level.in_use());
+    /// Returns the newest group with its requests, if there may be another group.
+    fn start(&mut self, members: &[KeyBatch]) -> Option<(GroupRead, Vec<(Id, ReadKeys)>)> {
         if self.in_flight.len() >= GROUPS {
             return None;
         }
         let gateway = self.node.gateway(0)?;
         self.newest += 1;
-        let (incarnation, seq) = (client.incarnation()?, self.newest);
+        let (incarnation, seq) = (self.node.clients[0].incarnation()?, self.newest);
         let id = OpId { gateway: gateway.config.id, incarnation, lane: 0, seq };
         let (own, keys) = (self.node.node.replica(), members.iter().map(|it| &it.key));
-        let (read, requests) =
-            gateway.with_view(|view| GroupRead::start(id, (view, own), keys, None))??;
-        for (replica, request) in requests {
-            client.send(replica, Extension::ReadKeys(request).at_level(level.number())?);
-        }
-        Some((seq, read))
+        gateway.with_view(|view| GroupRead::start(id, (view, own), keys, None))?
     }
 
     /// Waits for a replica's answer. The future may be dropped at any time.
@@ -170,7 +182,9 @@ impl Groups {
         mut end: impl FnMut(KeyBatch, Option<Outcome>),
     ) {
         let (seq, node, mut chosen) = (votes.id.seq, &self.node, 0);
-        let Some(Group { read, batches, .. }) = self.in_flight.get_mut(&seq) else { return };
+        let Some(group) = self.in_flight.get_mut(&seq) else { return };
+        let Group { read, batches, spare, unanswered, .. } = group;
+        *unanswered = unanswered.saturating_sub(1);
         read.on_votes(src, votes, |index, verdict| {
             let Some(it) = batches[index].take() else { return };
             let (Verdict::Chosen(value), Some(batch)) = (verdict, it.op.batch()) else {
@@ -184,20 +198,39 @@ impl Groups {
         if let Some(gateway) = node.gateway(0) {
             gateway.update(|status| status.keys_read_in_groups += chosen);
         }
+        if src != node.node.replica() {
+            self.hedge.note_answer(seq, src);
+        }
         if read.is_over() {
             self.in_flight.remove(&seq);
+        } else if *unanswered == 0 {
+            send(node, std::mem::take(spare));
         }
     }
 
-    /// Returns when the oldest group stops waiting.
+    /// Returns when a group asks further replicas, or stops waiting.
     pub fn due(&self) -> Option<Instant> {
-        self.in_flight.values().next().map(|group| group.due)
+        self.in_flight
+            .values()
+            .map(|it| if it.spare.is_empty() { it.due } else { it.spare_due })
+            .min()
     }
 
     /// Ends the groups that have waited in vain, and adds their undecided batches to `alone`.
     pub fn expire(&mut self, now: Instant, alone: &mut Vec<KeyBatch>) {
-        while let Some(oldest) = self.in_flight.first_entry().filter(|it| it.get().due <= now) {
-            alone.extend(oldest.remove().batches.into_iter().flatten());
-        }
+        self.in_flight.retain(|_, group| {
+            if group.due <= now {
+                alone.extend(group.batches.drain(..).flatten());
+            } else if group.spare_due <= now {
+                send(&self.node, std::mem::take(&mut group.spare));
+            }
+            now < group.due
+        });
+    }
+}
+
+fn send(node: &Context<RingProtocol>, requests: Vec<(Id, ReadKeys)>) {
+    for (replica, request) in requests {
+        node.clients[0].send(replica, Packet::Extension(Extension::ReadKeys(request)));
     }
 }
