@@ -408,8 +408,9 @@ impl<P: Operate> Running<P> {
         let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
         let (heartbeats, transport) = (Heartbeats::new(), Arc::<OnceLock<Transport>>::default());
         let round_trips = round_trips::RoundTrips::new(&transport, &inputs.level);
-        let driver =
-            driver.shaped(NodeShaper::<P>::new(&heartbeats, &activity, &round_trips, &journal));
+        let shaper =
+            NodeShaper::<P>::new(&heartbeats, &activity, &round_trips, &inputs.level, &journal);
+        let driver = driver.shaped(shaper);
         #[cfg(feature = "mutants")]
         let (is_led, driver) = match options.lead {
             Some(Leader(make)) => (true, driver.led(make())),

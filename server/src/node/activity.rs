@@ -25,6 +25,8 @@ pub(crate) struct Activity {
     pub lease_is_unknown: AtomicBool,
     /// Whether the replica's reads often need the disk.
     pub is_cold: AtomicBool,
+    /// Whether the replica's writes are held back for its journal.
+    pub holds_writes: AtomicBool,
     turns: AtomicU64,
     heard: Mutex<Heard>,
     named: Mutex<Named>,
@@ -46,6 +48,7 @@ impl Activity {
             is_deaf,
             lease_is_unknown,
             is_cold: AtomicBool::new(false),
+            holds_writes: AtomicBool::new(false),
             turns: AtomicU64::new(0),
             heard,
             named,

@@ -4,6 +4,7 @@ mod prefetch;
 mod writes;
 
 use super::activity::Activity;
+use super::level::NodeLevel;
 use super::protocol::Traffic;
 use super::round_trips::RoundTrips;
 use chainring_model::shaping::Shaping;
@@ -67,6 +68,7 @@ pub(crate) struct NodeShaper<P: Traffic> {
     heartbeats: Heartbeats,
     activity: Arc<Activity>,
     round_trips: Arc<RoundTrips>,
+    level: Arc<NodeLevel>,
     shaping: P::Shaping,
     writes: Writes<Envelope<Box<P::Msg>>>,
     reads: Prefetch<P>,
@@ -79,12 +81,14 @@ impl<P: Traffic> NodeShaper<P> {
         heartbeats: &Heartbeats,
         activity: &Arc<Activity>,
         round_trips: &Arc<RoundTrips>,
+        level: &Arc<NodeLevel>,
         journal: &journal::Activity,
     ) -> Self {
         NodeShaper {
             heartbeats: heartbeats.clone(),
             activity: Arc::clone(activity),
             round_trips: Arc::clone(round_trips),
+            level: Arc::clone(level),
             shaping: P::Shaping::default(),
             writes: Writes::new(journal.clone()),
             reads: Prefetch::new(Arc::clone(activity)),
@@ -111,6 +115,7 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
     ) -> Option<Box<P::Msg>> {
         if P::asks_for_lease(&sent.msg)
             && P::ignores(&self.activity.policy, state, sent.src, &sent.msg)
+            || P::needs_level(&sent.msg).is_some_and(|level| self.level.get().in_use < level)
         {
             return None;
         }
@@ -159,6 +164,7 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
         now: Duration,
     ) -> Option<Envelope<Box<P::Msg>>> {
         self.polled = now;
+        self.activity.holds_writes.store(!self.writes.is_empty(), Relaxed);
         self.shaping.release(states, &*self.round_trips, now).or_else(|| self.writes.release(now))
     }
 

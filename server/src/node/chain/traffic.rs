@@ -78,7 +78,7 @@ impl Traffic for ChainProtocol {
     /// wherever the replica is in the chain, and yet it answers its neighbours.
     fn write(src: Id, dst: Id, msg: &chain::Msg) -> Option<Write> {
         chain::encoding::is_synced(src, dst, msg).then_some(Write {
-            keys: 1,
+            rows: 1,
             bytes: 0,
             may_be_lost: false,
         })

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 /// A message to a replica without which a client's write cannot finish.
 pub(crate) struct Write {
-    /// The number of its keys, and the length of their values.
-    pub keys: usize,
+    /// The number of rows that it saves, at least 1, and the length of its values or keys.
+    pub rows: usize,
     pub bytes: usize,
     /// Whether it is sent again, at little cost, if it is dropped.
     pub may_be_lost: bool,
@@ -57,6 +57,12 @@ pub(crate) trait Traffic: Protocol {
 
     /// Describes a message to a replica, if delaying it slows clients' writes down.
     fn write(src: Id, dst: Id, msg: &Self::Msg) -> Option<Write>;
+
+    /// Returns the feature level that this node must have stored before it takes a message, since
+    /// an older release would misread what it leaves on the disk. The message is dropped till then.
+    fn needs_level(_msg: &Self::Msg) -> Option<u32> {
+        None
+    }
 
     /// Lists what a replica will read for a message, if that is a client's request.
     fn needs(msg: &Self::Msg) -> Option<Needs<Self>>;

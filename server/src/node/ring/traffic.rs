@@ -59,14 +59,22 @@ impl Traffic for RingProtocol {
     }
 
     fn write(_: Id, _: Id, msg: &Self::Msg) -> Option<Write> {
-        let keys = match msg {
-            Packet::Released(ring::Msg::Prepare(_)) => 1,
-            Packet::Extension(Extension::PrepareKeys(prepares)) => prepares.len(),
-            _ => accepts(msg).len(),
+        let (rows, bytes) = match msg {
+            Packet::Released(ring::Msg::Prepare(_)) => (1, 0),
+            Packet::Extension(Extension::PrepareKeys(prepares)) => {
+                (1, prepares.iter().map(|it| size_of_val(it) + it.prepare.key.len()).sum())
+            }
+            _ => (accepts(msg).len(), value_bytes(msg)),
         };
         // The keys of a group are sent again one by one.
         let may_be_lost = accepts(msg).iter().all(|it| length(&it.content) <= SHORT_BYTES);
-        (keys > 0).then(|| Write { keys, bytes: value_bytes(msg), may_be_lost })
+        (rows > 0).then_some(Write { rows, bytes, may_be_lost })
+    }
+
+    /// The first `PrepareKeys` makes a replica keep its promises in memory.
+    fn needs_level(msg: &Self::Msg) -> Option<u32> {
+        let Packet::Extension(msg @ Extension::PrepareKeys(_)) = msg else { return None };
+        Some(msg.listed().level)
     }
 
     fn needs(msg: &Self::Msg) -> Option<Needs<Self>> {
@@ -148,7 +156,7 @@ mod tests {
         let (key, ballot) = (kv::Key::from("k"), ring::Ballot::default());
         let write = |msg| {
             let write = RingProtocol::write(0.into(), 1.into(), &Packet::Extension(msg));
-            write.map(|it| (it.keys, it.bytes, it.may_be_lost))
+            write.map(|it| (it.rows, it.bytes, it.may_be_lost))
         };
         let accept = |bytes| {
             let content =
@@ -161,7 +169,9 @@ mod tests {
         );
         assert_eq!(write(Extension::AcceptKeys(vec![accept(100_000)])), Some((1, 100_000, false)));
         let prepare = KeyPrepare { prepare: Prepare { id, key, ballot }, known: None };
-        assert_eq!(write(Extension::PrepareKeys(vec![prepare; 3])), Some((3, 0, true)));
+        let (bytes, group) = (size_of_val(&prepare) + 1, Extension::PrepareKeys(vec![prepare; 3]));
+        assert_eq!(RingProtocol::needs_level(&Packet::Extension(group.clone())), Some(3));
+        assert_eq!(write(group), Some((1, 3 * bytes, true)));
         assert_eq!(write(Extension::Synced), None);
     }
 }

@@ -7,7 +7,7 @@ use chainring_runtime::journal::Activity;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// The most bytes of held messages. Each of their keys counts [`OVERHEAD`] more.
+/// The most bytes of held messages. Each of their rows counts [`OVERHEAD`] more.
 const CAPACITY: usize = 16 << 20;
 const OVERHEAD: usize = 1024;
 /// The bytes that go on for each commit, since only a commit's end shows how full the journal is.
@@ -40,7 +40,7 @@ impl<M> Writes<M> {
 
     /// Keeps a message. If there is no room, drops it or gives it back.
     pub fn hold(&mut self, msg: M, write: Write) -> Option<M> {
-        let bytes = OVERHEAD * write.keys + write.bytes;
+        let bytes = OVERHEAD * write.rows + write.bytes;
         if self.bytes + bytes > CAPACITY {
             return (!write.may_be_lost).then_some(msg);
         }
@@ -77,7 +77,7 @@ mod tests {
             let hold = |msg| {
                 writes.hold(
                     msg,
-                    Write { keys: 4, bytes: CAPACITY / 3 - 2 * OVERHEAD, may_be_lost: msg < 4 },
+                    Write { rows: 4, bytes: CAPACITY / 3 - 2 * OVERHEAD, may_be_lost: msg < 4 },
                 )
             };
             assert_eq!([1, 2, 3, 4].map(hold), [None, None, None, Some(4)]);

@@ -105,7 +105,9 @@ impl Groups {
         unknown: &UnknownSizes,
         mut begun: impl FnMut(KeyBatch, oneshot::Receiver<Outcome>),
     ) {
-        if batches.iter().all(|it| it.op.is_read()) || !self.are_in_use() {
+        // A group would first wait for this node's replica.
+        let is_held = self.node.activity.holds_writes.load(Relaxed);
+        if batches.iter().all(|it| it.op.is_read()) || !self.are_in_use() || is_held {
             return;
         }
         let may_join =
