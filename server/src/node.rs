@@ -385,7 +385,7 @@ impl<P: Operate> Running<P> {
         jobs: Jobs,
     ) -> Result<Self, NodeError> {
         let (cluster, tuning, node) = (&members.cluster(), &members.tuning, &members.own);
-        let level = NodeLevel::open(&node.directory(base)).map_err(StoresError::Disk)?;
+        let level = Arc::new(NodeLevel::open(&node.directory(base)).map_err(StoresError::Disk)?);
         let (deadline, memory) = (tuning.deadline(cluster), members.memory);
         let configs = actors_with::<P>(cluster, tuning, node, deadline, Some(memory));
         let server_options = server_options::of(cluster, tuning, node, base, configs.len())?;
@@ -400,16 +400,15 @@ impl<P: Operate> Running<P> {
 
         let registry = StatusRegistry::of(&configs, &members.roster);
         let (activity, is_traced) = (Activity::new(node.replica(), tuning.busy()), trace.is_some());
-        let inputs = inputs::InputSource::new(level, Arc::clone(&activity));
+        let inputs = inputs::InputSource::new(Arc::clone(&level), Arc::clone(&activity));
         inputs.enter(is_traced);
         let watches = ActorObservers::of(&registry, is_traced);
         #[cfg(feature = "otlp")]
         let watches = observe::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
         let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
         let (heartbeats, transport) = (Heartbeats::new(), Arc::<OnceLock<Transport>>::default());
-        let round_trips = round_trips::RoundTrips::new(&transport, &inputs.level);
-        let shaper =
-            NodeShaper::<P>::new(&heartbeats, &activity, &round_trips, &inputs.level, &journal);
+        let round_trips = round_trips::RoundTrips::new(&transport, &level);
+        let shaper = NodeShaper::<P>::new(&heartbeats, &activity, &round_trips, &level, &journal);
         let driver = driver.shaped(shaper);
         #[cfg(feature = "mutants")]
         let (is_led, driver) = match options.lead {
@@ -453,7 +452,7 @@ impl<P: Operate> Running<P> {
             hashing,
             roster: Arc::clone(&members.roster),
             members: Arc::clone(&members),
-            level: Arc::clone(&inputs.level),
+            level,
             activity,
             registry,
             transport: Arc::clone(&transport),

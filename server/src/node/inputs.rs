@@ -46,16 +46,9 @@ pub(crate) struct InputSource {
 }
 
 impl InputSource {
-    pub fn new(level: NodeLevel, activity: Arc<Activity>) -> Arc<Self> {
+    pub fn new(level: Arc<NodeLevel>, activity: Arc<Activity>) -> Arc<Self> {
         let (scripts, receivers, sizes) = Default::default();
-        Arc::new(InputSource {
-            level: Arc::new(level),
-            time: Time::new(),
-            scripts,
-            receivers,
-            activity,
-            sizes,
-        })
+        Arc::new(InputSource { level, time: Time::new(), scripts, receivers, activity, sizes })
     }
 
     /// Calls `execute` with the inputs of commands that start now, outside an actor's step.
