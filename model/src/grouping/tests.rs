@@ -4,6 +4,7 @@ use super::*;
 use crate::kv::{Op, OpId, Outcome};
 use crate::ring::group::{KeyPrepare, KeyPromise, MAX_VALUE_BYTES, PromiseKeys};
 use crate::ring::msg::{Accept, Accepted, Invoke, Prepare, Refuse, Return};
+use crate::ring::place::position;
 use crate::ring::{Ballot, Content, Register, Ring, Timeouts, View};
 use crate::store::MapStore;
 use crate::tests::{Sent, Solo};
@@ -186,4 +187,24 @@ fn a_gateway_skips_the_ballots_of_a_refusal_that_comes_after_its_operation() {
         assert_eq!(gateway.hears(2, Packet::Released(Msg::Refuse(refuse))), []);
         assert!(matches!(&gateway.state.ring, RingState::Gateway(state) if state.n == next));
     }
+}
+
+#[test]
+fn a_gateway_asks_all_replicas_of_the_keys_that_its_node_lacks() {
+    let view = View::stable(1, Ring::of((10..20).map(Id::from)));
+    let replicas = [0, 1].map(|key| view.replicas(position(KEYS[key].as_bytes())));
+    let own = *replicas[0].iter().find(|it| !replicas[1].contains(it)).unwrap();
+    let mut expected = vec![(own.into(), prepares(&[(0, None)]))];
+    expected.extend(replicas[1].iter().map(|it| (usize::from(*it), prepares(&[(1, None)]))));
+    expected.sort_by_key(|it| it.0);
+    assert_eq!(writing(own.into(), view).1, expected);
+}
+
+#[test]
+fn a_step_keeps_a_state_that_it_owns() {
+    let mut lone = node(&[]);
+    let (mut state, msg) = (Cow::Owned(lone.state.clone()), prepares(&[(0, None)]));
+    lone.actor.on_msg(0.into(), &mut state, GATEWAY.into(), msg.clone(), &mut Out::new());
+    lone.hears(GATEWAY, msg);
+    assert_eq!(*state, lone.state);
 }

@@ -111,6 +111,13 @@ mod tests {
     }
 
     #[test]
+    fn a_rival_counts_once_however_often_it_writes() {
+        let mut this = Turns::default();
+        [(0, 1), (0, 2), (2, 3)].into_iter().for_each(|it| note(&mut this, 0, it, true, 100));
+        assert_eq!(turn(&this, 1, 40, 400), Some(ms(160)));
+    }
+
+    #[test]
     fn only_a_recent_and_distant_writer_is_a_rival() {
         let mut this = Turns::default();
         note(&mut this, 0, (1, 1), true, 100);

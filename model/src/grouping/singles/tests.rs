@@ -64,3 +64,12 @@ fn a_gateways_groups_split_into_single_steps() {
     assert_like_single_steps(half_way, 1, Packet::Extension(Extension::AcceptedKeys(votes.into())));
     assert_eq!(invokes().singles(|_| Content::default()).len(), 2);
 }
+
+#[test]
+fn a_vote_has_the_value_that_was_sent_even_if_that_is_wrong() {
+    let read = ReadKeys { epoch: 1, id: id(0), keys: vec![("x".into(), true)] };
+    let vote = KeyVote { accepted: ballot(1), voted: true, value: Some("wrong".into()) };
+    let votes = Votes { id: id(0), votes: vec![Some(vote.clone())] };
+    let parts = holder().state.reads(&read, CLIENT.into(), &votes);
+    assert!(matches!(&parts[0].sent[..], [(_, Msg::Vote(it))] if it.value == vote.value));
+}

@@ -111,3 +111,17 @@ impl HeldPromises {
         self.ready.front().map(|_| Duration::ZERO).or(self.promises.due())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::grouping::tests::promise;
+
+    #[test]
+    fn a_full_group_takes_no_more_keys() {
+        let mut this = HeldPromises::default();
+        let sent = || Envelope { src: 0.into(), dst: 1.into(), msg: promise(0, None, None) };
+        (0..MAX_KEYS).for_each(|_| assert_eq!(this.add_to_group(sent(), 0), 0));
+        assert_eq!(this.add_to_group(sent(), 0), 1);
+    }
+}

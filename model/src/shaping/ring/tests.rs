@@ -182,3 +182,15 @@ fn the_promises_of_absent_keys_wait_for_each_other_and_stay_in_groups() {
     assert_eq!(next(), (1, answer(&[(1, 2)])));
     assert_eq!(this.releases(0), (false, None));
 }
+
+#[test]
+fn the_promises_of_a_key_that_exists_do_not_wait() {
+    let (mut this, mut gateway) = (RingShaping::default(), fixtures::writing(7, view()).0);
+    let promise = fixtures::promise(0, Some(0), Some(fixtures::content(1)));
+    let answer = fixtures::promises(vec![promise], false);
+    for src in [0, 1] {
+        let sent = Envelope { src: src.into(), dst: OWN.into(), msg: Box::new(answer.clone()) };
+        assert_eq!(this.hold(&gateway.state, sent, &FAR, ms(0)).as_deref(), Some(&answer));
+        gateway.hears(src, answer.clone());
+    }
+}

@@ -243,9 +243,32 @@ fn a_node_that_stops_saves_its_promises_and_keeps_only_its_old_fence() {
         let (fence, high) = (node.state.memory.fence(), 1 << 20);
         ask(&mut node, &[0], high);
         node.hears(CLIENT, STOPPING);
+        assert!(node.ignores(CLIENT, STOPPING));
         assert_eq!(timing(&mut node, &[1], high), [vec![], vec![1]]);
         node.restart();
         assert_eq!(node.state.memory.fence(), fence);
         assert_eq!([0, 1].map(|key| stored(&node, key).unwrap().promised), [ballot(high); 2]);
     }
+}
+
+#[test]
+fn no_sync_is_tracked_before_the_first_group() {
+    let sent = node(&[]).hears(GATEWAY, Packet::Released(Msg::Accept(accept(0, 1))));
+    assert!(matches!(sent[..], [(GATEWAY, Packet::Released(Msg::Accepted(_)))]), "{sent:?}");
+}
+
+#[test]
+fn a_refused_key_leaves_the_others_their_own_timing() {
+    let mut node = node(&[]);
+    ask(&mut node, &[0], 9);
+    node.hears(0, SYNCED);
+    node.hears(GATEWAY, Packet::Released(Msg::Accept(accept(1, 1))));
+    assert_eq!(timing(&mut node, &[0, 1], 2), [vec![], vec![1]]);
+}
+
+#[test]
+fn a_mutant_lacks_only_its_rule() {
+    let memory = Memory { fence: ballot(5), without: Some(Rule::PurgeFenced), ..Memory::default() };
+    let bounds = [Rule::PurgeFenced, Rule::CopyFenced].map(|it| memory.bound(&promised(1), it).n);
+    assert_eq!(bounds, [1, 5]);
 }
