@@ -12,7 +12,7 @@ mod fatal;
 mod fetch;
 mod gossip;
 mod group;
-mod group_writes;
+pub(crate) mod group_writes;
 mod import;
 mod leaving;
 mod listing;

@@ -53,13 +53,24 @@ pub fn taken(protocol: Protocol) -> impl Iterator<Item = BTreeSet<Kind>> {
     let models = models.map(move |entry| search(protocol, &entry.subject));
     let walk = move |seed| walk(protocol, seed);
     let later = (FIRST_SEEDS..protocol.fixed_seeds().end).map(walk);
-    (0..FIRST_SEEDS).map(walk).chain(models).chain(later)
+    let stop = (protocol == Protocol::Ring).then_some(()).into_iter().map(|()| search_stop());
+    (0..FIRST_SEEDS).map(walk).chain(stop).chain(models).chain(later)
 }
 
 /// Stands in for a model's mapping to its specification, and records the call's kinds.
 fn record<A: Classified>(call: &Call<'_, A>, _: &mut Steps) -> Verdict {
     TAKEN.with_borrow_mut(|kinds| note(call, kinds));
     Ok(())
+}
+
+fn record_groups(call: &Call<'_, ring::groups::Actor>, steps: &mut Steps) -> Verdict {
+    call.of_ring().map_or(Ok(()), |call| record(&call, steps))
+}
+
+/// Visits all of `group-stop`, the only model in which a ring's node is told that it stops.
+fn search_stop() -> BTreeSet<Kind> {
+    visit(&crate::components::group_writes::stop(None).refining(record_groups, INTACT), usize::MAX);
+    TAKEN.take()
 }
 
 /// Takes the moves of a seed's walk, without checking its invariants.
@@ -76,10 +87,7 @@ fn walk(protocol: Protocol, seed: u64) -> BTreeSet<Kind> {
         walked.invariants.clear();
         walked.run(rng);
         let mut walked = ring::groups::walked(setup, None);
-        let record = |call: &Call<'_, ring::groups::Actor>, steps: &mut Steps| {
-            call.of_ring().map_or(Ok(()), |call| record(&call, steps))
-        };
-        walked.model = walked.model.refining(record, INTACT);
+        walked.model = walked.model.refining(record_groups, INTACT);
         walked.invariants.clear();
         walked.run(SeededRng::new(!seed));
     }
@@ -90,22 +98,22 @@ fn walk(protocol: Protocol, seed: u64) -> BTreeSet<Kind> {
 fn search(protocol: Protocol, subject: &Subject) -> BTreeSet<Kind> {
     match (protocol, subject) {
         (Protocol::Chain, Subject::Chain(setup)) => {
-            visit(&setup.model(INTACT, Pruning::On).refining(record, INTACT));
+            visit(&setup.model(INTACT, Pruning::On).refining(record, INTACT), MAX_STATES);
         }
         (Protocol::Ring, Subject::Ring(setup)) => {
-            visit(&setup.model(INTACT, Pruning::On).refining(record, INTACT));
+            visit(&setup.model(INTACT, Pruning::On).refining(record, INTACT), MAX_STATES);
         }
         (Protocol::Ring, Subject::Membership(setup)) => {
-            visit(&setup.model(INTACT, Pruning::On).refining(record, INTACT));
+            visit(&setup.model(INTACT, Pruning::On).refining(record, INTACT), MAX_STATES);
         }
         _ => {}
     }
     TAKEN.take()
 }
 
-fn visit(model: &impl Model<State: Hash>) {
+fn visit(model: &impl Model<State: Hash>, most: usize) {
     let (mut stack, mut seen) = (model.init_states(), HashSet::new());
-    while let Some(state) = stack.pop().filter(|_| seen.len() < MAX_STATES) {
+    while let Some(state) = stack.pop().filter(|_| seen.len() < most) {
         let next = model.next_states(&state).into_iter();
         stack.extend(next.filter(|next| seen.insert(fingerprint(next))));
     }

@@ -109,7 +109,7 @@ fn rivals(without: Option<MemoryRule>) -> Model {
     searched(&setup, &[], without).property(restarts_with_fence())
 }
 
-fn stop(without: Option<MemoryRule>) -> Model {
+pub(crate) fn stop(without: Option<MemoryRule>) -> Model {
     let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
     let setup = Setup { nodes: 1, ring: vec![0], ..setup }.crashes(2, Mortal::Nodes).syncs();
     let (src, dst, msg) = (1.into(), 0.into(), Packet::Extension(Extension::Stopping));
