@@ -74,6 +74,15 @@ fn caches_and_subscribers_of_two_chains_are_judged_beside_a_slow_disk() {
     }
 }
 
+#[test]
+fn a_short_soak_measures_a_node_that_is_never_killed() {
+    for protocol in ["chain", "ring"] {
+        let out = run(&["torture", protocol, "--soak", "--clients", "1", "--minutes", "0.2"]);
+        let said = String::from_utf8_lossy(&out.stdout);
+        assert!(out.status.success() && said.contains("| node 1, never killed  "), "{said}");
+    }
+}
+
 /// The chain can spare only one of the two nodes.
 #[test]
 fn of_two_leaves_at_once_the_refused_one_has_no_effect() {

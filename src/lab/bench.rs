@@ -5,7 +5,7 @@ mod chart;
 mod failover;
 mod generator;
 mod machine;
-mod measure;
+pub(super) mod measure;
 mod named;
 mod peer;
 mod report;

@@ -14,6 +14,8 @@ pub(super) mod nodes;
 mod operator;
 mod pairs;
 mod report;
+mod soak;
+mod usage;
 mod verdict;
 mod watch;
 mod workloads;
@@ -32,7 +34,7 @@ use chainring_proofs::simulate::dice::Dice;
 use clap::Args;
 use clients::{Clients, Seen};
 use nemesis::{Act, Nemesis, SlowDisks};
-use nodes::Nodes;
+use nodes::{Nodes, Setup};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -77,6 +79,10 @@ pub struct TortureArgs {
     #[arg(long, value_name = "COMMAND", value_delimiter = ',', num_args = 0..=1)]
     #[arg(conflicts_with = "network")]
     pairs: Option<Vec<pairs::Command>>,
+    /// Look for leaks: inject one fault a minute, never kill one node of each chain, and add a load
+    /// whose keys keep changing. Fail unless memory, threads, descriptors and disk use level off.
+    #[arg(long, conflicts_with_all = ["pairs", "replay", "slow_disks"])]
+    soak: bool,
     /// Random seed for the clients' operations and the faults. [default: a new one each time]
     #[arg(long)]
     seed: Option<u64>,
@@ -108,6 +114,9 @@ const HEAL: Duration = Duration::from_secs(30);
 
 /// How long clients continue once the cluster is healthy.
 const AFTERWARDS: Duration = Duration::from_secs(1);
+
+/// The time between two faults of a soak, and between its moves and backups.
+const SOAK_INTERVAL: Duration = Duration::from_secs(60);
 
 fn minutes(text: &str) -> Result<f64, String> {
     let minutes = text.parse().map_err(|_| "not a number".to_string())?;
@@ -224,6 +233,7 @@ fn again(args: &TortureArgs, seed: u64) -> String {
         let names: Vec<_> = commands.iter().map(pairs::Command::to_string).collect();
         options += format!(" --pairs {}", names.join(",")).trim_end();
     }
+    options.extend(args.soak.then_some(" --soak"));
     options.extend(args.read_policy.iter().map(|policy| format!(" --read-policy {policy}")));
     options.extend((args.chains > 1).then(|| format!(" --chains {}", args.chains)));
     options.extend(args.slow_disks.map(|when| format!(" --slow-disks {when:?}").to_lowercase()));
@@ -255,8 +265,8 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     let (max_stagger, mut rng) = ((args.minutes.min(5.0) * 3000.0) as u64, Dice::new(seed));
     let pause = || Duration::from_millis(rng.below(max_stagger));
     let network = args.simulated.network;
-    let mut nodes =
-        Nodes::start_staggered(&plan, dir, how(args)?, seed, args.pairs.is_none(), network, pause)?;
+    let setup = Setup { uses_links: args.pairs.is_none(), network, has_fixed_memory: args.soak };
+    let mut nodes = Nodes::start_staggered(&plan, dir, how(args)?, seed, setup, pause)?;
     await_level(&nodes)?;
     let start = Instant::now();
     let mut workloads = args.workload.clone();
@@ -266,17 +276,25 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     (shared.chains, shared.dir) = (args.chains, dir.into());
     // Clients that gave up sooner would take slow answers for a pause, and pile up further writes.
     shared.patience = Duration::from_secs(args.max_pause.unwrap_or(0).into());
-    let clients = Clients::start(&workloads, args.clients, shared)?;
+    let time = Duration::from_secs_f64(args.minutes * 60.0);
+    let interval = if args.soak { SOAK_INTERVAL.min(time / 4) } else { Duration::ZERO };
+    shared.interval = interval;
+    let mut clients = Clients::start(&workloads, args.clients, shared)?;
+    if args.soak {
+        clients.add_soak(protocol == Protocol::Chain)?;
+    }
     let watch = Watch::start(&nodes.cluster, start)?;
     let mut nemesis = Nemesis::new(seed, start, max_stagger, args.slow_disks);
     // It takes two right clocks to outvote a wrong one.
-    if args.nodes / args.chains >= 3 && args.slow_disks != Some(SlowDisks::Only) {
+    if args.nodes / args.chains >= 3 && args.slow_disks != Some(SlowDisks::Only) && !args.soak {
         nemesis.shift_clocks();
     }
     if let Some(commands) = &args.pairs {
         nemesis.complaints.extend(pairs::run(&mut nodes, commands, start, &mut nemesis.acts).err());
+    } else if args.soak {
+        nemesis.soak(&mut nodes, time, interval);
     } else {
-        nemesis.torture(&mut nodes, Duration::from_secs_f64(args.minutes * 60.0));
+        nemesis.torture(&mut nodes, time);
     }
     let mut complaints = std::mem::take(&mut nemesis.complaints);
     let healed = heal(&mut nodes, &clients, &mut complaints);

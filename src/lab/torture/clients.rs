@@ -1,6 +1,7 @@
 //! Clients of a tortured cluster, and what they saw.
 
 use super::asks::{Ask, Habits, Key};
+use super::soak;
 use super::workloads::session::{Session, Shared};
 use super::workloads::{Histories, Workload, large, locks, queue, transactions};
 use super::workloads::{caches, messages, moves, pauses, scripts};
@@ -52,14 +53,31 @@ impl Clients {
         };
         let all = workloads.iter().flat_map(|it| (0..count(*it) as u32).map(|place| (*it, place)));
         for (number, (workload, place)) in (0..).zip(all) {
-            let shared = Arc::clone(&clients.shared);
-            let thread = thread::Builder::new().name(format!("client-{number}"));
-            let thread = thread.spawn(move || run(workload, number, place, &shared));
-            clients.threads.push(
-                thread.map_err(|error| format!("cannot start a thread for a client: {error}"))?,
-            );
+            clients.spawn(move |shared| run(workload, number, place, shared))?;
         }
         Ok(clients)
+    }
+
+    /// Starts the further clients of a [soak]. They keep no history.
+    pub fn add_soak(&mut self, has_collections: bool) -> Result<(), String> {
+        (0..soak::CLIENTS as u32).try_for_each(|place| {
+            let number = self.threads.len() as u64;
+            self.spawn(move |shared| {
+                soak::run(Session::new(shared, number), place, has_collections);
+                Default::default()
+            })
+        })
+    }
+
+    fn spawn(
+        &mut self,
+        client: impl FnOnce(&Shared) -> (Vec<Seen>, Histories) + Send + 'static,
+    ) -> Result<(), String> {
+        let shared = Arc::clone(&self.shared);
+        let thread = thread::Builder::new().name(format!("client-{}", self.threads.len()));
+        let thread = thread.spawn(move || client(&shared));
+        let thread = thread.map_err(|error| format!("cannot start a thread for a client: {error}"));
+        thread.map(|thread| self.threads.push(thread))
     }
 
     /// How many commands were answered so far.
@@ -151,6 +169,7 @@ impl<'a> Client<'a> {
                 thread::sleep(Duration::from_millis(10));
                 continue;
             };
+            self.shared.pace();
             let age = self.shared.answered.load(Ordering::Relaxed) / SAME_KEYS;
             let ask = self.habits.ask(age);
             let began = self.shared.now();

@@ -5,6 +5,7 @@
 //! quiet period.
 
 use super::nodes::{Nodes, State};
+use super::usage::Usage;
 use crate::cli::status;
 use chainring_proofs::simulate::dice::Dice;
 use chainring_runtime::transport::Faults;
@@ -79,6 +80,8 @@ pub struct Nemesis {
     start: Instant,
     /// The longest delay of a node in a staggered restart, in milliseconds.
     max_stagger: u64,
+    /// The nodes that are never killed.
+    spared: Vec<u32>,
     /// The injected faults.
     pub acts: Vec<Act>,
     /// The active faults: when and how to undo each, and the index of its [`Act`].
@@ -126,6 +129,7 @@ impl Nemesis {
             clocks: None,
             start,
             max_stagger: max_stagger.max(2000),
+            spared: Vec::new(),
             acts: Vec::new(),
             under_way: Vec::new(),
             complaints: Vec::new(),
@@ -174,6 +178,35 @@ impl Nemesis {
         if self.clocks.as_ref().is_some_and(|clocks| clocks.wrong.is_some()) {
             self.jump(nodes);
         }
+        self.undo_all(nodes);
+    }
+
+    /// Injects one fault in each `interval` of `time`, and prints and judges what the nodes use. It
+    /// spares the first node of each chain, since a restart would hide a leak.
+    pub fn soak(&mut self, nodes: &mut Nodes, time: Duration, interval: Duration) {
+        let first = |chain| nodes.cluster.nodes_of(chain).next().map(|node| node.id);
+        self.spared = nodes.cluster.chains().filter_map(first).collect();
+        let (start, mut usage) = (Instant::now(), Usage::default());
+        let (mut next_fault, mut next_sample) = (interval / 2, Duration::ZERO);
+        while start.elapsed() < time {
+            self.complaints.extend(nodes.ended());
+            self.undo(nodes, Instant::now());
+            if start.elapsed() >= next_sample {
+                usage.sample(nodes, start.elapsed().div_duration_f64(time));
+                next_sample += interval / 7;
+            }
+            if start.elapsed() >= next_fault {
+                self.act(nodes);
+                next_fault += interval;
+            }
+            thread::sleep(LOOK);
+        }
+        self.undo_all(nodes);
+        say!("{}", usage.table(&self.spared));
+        self.complaints.extend(usage.complaints(time));
+    }
+
+    fn undo_all(&mut self, nodes: &mut Nodes) {
         let all = Instant::now() + Duration::from_secs(3600);
         while !self.under_way.is_empty() {
             self.undo(nodes, all);
@@ -190,7 +223,8 @@ impl Nemesis {
     }
 
     fn act(&mut self, nodes: &mut Nodes) {
-        let up = nodes.which_are(State::Up);
+        let mut up = nodes.which_are(State::Up);
+        up.retain(|id| !self.spared.contains(id));
         // Always draw all numbers, so that the random sequence depends less on timing.
         let (drawn, one, other) = (self.dice.below(100), self.dice.below(64), self.dice.below(64));
         let Some(victim) = up.get(one as usize % up.len().max(1)).copied() else { return };

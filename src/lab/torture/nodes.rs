@@ -26,8 +26,7 @@ use std::time::{Duration, Instant};
 pub struct Nodes {
     pub cluster: Cluster,
     pub links: Links,
-    /// Whether datagrams pass through those. `move` would tell nodes each other's real addresses.
-    uses_links: bool,
+    setup: Setup,
     pub doors: Doors,
     pub operator: Operator,
     dir: PathBuf,
@@ -46,6 +45,16 @@ pub struct Nodes {
     /// The IP address for clients, unique to this run. On a shared address, another cluster could
     /// take the port of a node that is down.
     pub home: Ipv4Addr,
+}
+
+/// How the nodes are connected and configured.
+#[derive(Clone, Copy)]
+pub struct Setup {
+    /// Whether datagrams pass through links. `move` would tell nodes each other's real addresses.
+    pub uses_links: bool,
+    pub network: Option<Network>,
+    /// Whether each node has 1 GiB, whatever the machine has.
+    pub has_fixed_memory: bool,
 }
 
 /// The state of a node's process.
@@ -103,7 +112,8 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 impl Nodes {
     /// Makes a cluster in a directory, and starts all of its nodes.
     pub fn start(plan: &Plan, dir: &Path, how: How, seed: u64) -> Result<Self, String> {
-        Self::start_staggered(plan, dir, how, seed, true, None, || Duration::ZERO)
+        let setup = Setup { uses_links: true, network: None, has_fixed_memory: false };
+        Self::start_staggered(plan, dir, how, seed, setup, || Duration::ZERO)
     }
 
     /// Makes a cluster, and starts each node after a `pause`. The seed picks the first node.
@@ -112,8 +122,7 @@ impl Nodes {
         dir: &Path,
         how: How,
         seed: u64,
-        uses_links: bool,
-        network: Option<Network>,
+        setup: Setup,
         mut pause: impl FnMut() -> Duration,
     ) -> Result<Self, String> {
         let mut cluster = plan.prepare(dir)?;
@@ -123,8 +132,8 @@ impl Nodes {
         let how = How { own_files: true, survive_limits: true, ..how };
         let mut nodes = Nodes {
             first: cluster.nodes.len(),
-            links: Links::over(network, seed)?,
-            uses_links,
+            links: Links::over(setup.network, seed)?,
+            setup,
             doors: Doors::default(),
             operator: Operator::new(dir, seed),
             dir: dir.to_path_buf(),
@@ -153,7 +162,7 @@ impl Nodes {
         self.links.lay(&self.cluster)?;
         for node in &self.cluster.nodes {
             let own = &self.processes.own_file(node.id);
-            match self.uses_links {
+            match self.setup.uses_links {
                 true => {
                     self.write_cluster_file(own, &self.links.file_of(node.id, &self.cluster)?)?
                 }
@@ -167,13 +176,22 @@ impl Nodes {
     /// Writes a cluster file. A node that joins several chains needs `hash-tags` in it.
     fn write_cluster_file(&self, file: &Path, text: &str) -> Result<(), String> {
         let tags = if self.cluster.chains().count() > 1 { "hash-tags = true\n" } else { "" };
-        write(file, &format!("{tags}{text}"))
+        let limits =
+            if self.setup.has_fixed_memory { "\n[limits]\nmemory = \"1GiB\"\n" } else { "" };
+        write(file, &format!("{tags}{text}{limits}"))
     }
 
     /// Returns the nodes in this state, in order.
     pub fn which_are(&self, state: State) -> Vec<u32> {
         let alike = self.states.iter().filter(|(_, it)| **it == state);
         alike.map(|(id, _)| *id).collect()
+    }
+
+    /// Returns the number, process id and directory of each node that has a process.
+    pub fn running(&self) -> impl Iterator<Item = (u32, u32, PathBuf)> {
+        self.cluster.nodes.iter().filter_map(|node| {
+            Some((node.id, self.processes.child(node.id)?.id(), node.directory(&self.dir)))
+        })
     }
 
     /// Kills a node, even if it is paused.

@@ -8,6 +8,7 @@ use redis::{Value, from_redis_value_ref};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};
+use std::time::Duration;
 
 /// One moves keys, one takes backups, and one scans.
 pub const CLIENTS: u64 = 3;
@@ -17,7 +18,7 @@ const LISTED: &str = "listed:";
 const KEYS: usize = 200;
 
 /// What moves. None of these splits a command of another workload.
-const SELECTIONS: [&str; 11] = [
+const SELECTIONS: [&str; 12] = [
     "--prefix {list}:",
     "--prefix {jobs}:",
     "--prefix {large}:",
@@ -27,6 +28,7 @@ const SELECTIONS: [&str; 11] = [
     "--prefix count:",
     "--prefix key:",
     "--prefix key: --slots 0-8191",
+    "--prefix soak:",
     "--prefix listed:",
     "--prefix listed: --slots 4000-12000",
 ];
@@ -70,9 +72,7 @@ pub fn run(mut session: Session<'_>, place: u32) -> Vec<(Sent, Op)> {
             Ok(op) => history.extend(op.map(|op| (sent, op))),
             Err(error) => shared.complain(0, &redis::cmd("an operator"), &error.to_string()),
         }
-        while session.goes_on() && shared.now() < ended + pause_ms * 1_000_000 {
-            session.pause(50);
-        }
+        shared.sleep(Duration::from_millis(pause_ms).max(shared.interval));
     }
     history
 }

@@ -15,6 +15,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 /// How long a client waits for an answer: some give up before a node would, and some after it.
 const PATIENCE: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(8)];
 
+/// The pause before each command of a soak, which lets hours of history fit into memory.
+const PACE: Duration = Duration::from_millis(20);
+
 /// How many impossible answers are kept.
 const STRANGE: usize = 20;
 
@@ -29,6 +32,8 @@ pub struct Shared {
     pub stop: AtomicBool,
     /// How long each client waits for an answer at least.
     pub patience: Duration,
+    /// The time between the operators' commands of a soak; zero in any other run.
+    pub interval: Duration,
     doors: Doors,
     /// What each connection sets `read-policy` to.
     read_policy: Option<String>,
@@ -53,6 +58,7 @@ impl Shared {
             chains: 1,
             dir: PathBuf::new(),
             patience: Duration::ZERO,
+            interval: Duration::ZERO,
             stop,
             doors,
             read_policy,
@@ -80,6 +86,19 @@ impl Shared {
         // A pause between reading the two clocks gives too early a result, so take the later of
         // two.
         read().max(read())
+    }
+
+    /// Waits for `time`, or until the run ends.
+    pub fn sleep(&self, time: Duration) {
+        let start = Instant::now();
+        while !self.stop.load(Relaxed) && start.elapsed() < time {
+            thread::sleep(PACE);
+        }
+    }
+
+    /// In a soak, waits before a command.
+    pub fn pace(&self) {
+        thread::sleep(PACE.min(self.interval));
     }
 
     /// Allocates a new process number for the history.
@@ -190,6 +209,7 @@ impl<'a> Session<'a> {
         };
         let packed: Vec<u8> =
             commands.iter().map(Cmd::get_packed_command).collect::<Vec<_>>().concat();
+        self.shared.pace();
         let began = self.shared.now();
         let replies = connection.req_packed_commands(&packed, 0, commands.len());
         let (ended, replies) = (self.shared.now(), replies.unwrap_or_default());
