@@ -18,8 +18,11 @@ use std::process::Command;
 type Content = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 fn archive(protocol: Protocol, format: impl Display) -> PathBuf {
-    let name = format!("tests/upgrade/{}-{format}.tar.xz", protocol.name());
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
+    named_archive(&format!("{}-{format}", protocol.name()))
+}
+
+fn named_archive(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/upgrade/{name}.tar.xz"))
 }
 
 fn unpack(archive: &Path, dir: &Path) {
@@ -31,13 +34,17 @@ fn unpack(archive: &Path, dir: &Path) {
 /// Puts a released cluster in the place of the new one that has this cluster file. Only the
 /// addresses of the new one stay, since they are free.
 fn replace(file: &Path, protocol: Protocol, format: impl Display) {
+    replace_with(file, &archive(protocol, format));
+}
+
+fn replace_with(file: &Path, archive: &Path) {
     let dir = file.parent().expect("a directory");
     let is_address = |line: &str| line.starts_with("udp = ") || line.starts_with("resp = ");
     let new = fs::read_to_string(file).unwrap();
     let mut addresses = new.lines().filter(|line| is_address(line));
     fs::remove_dir_all(dir).unwrap();
     fs::create_dir(dir).unwrap();
-    unpack(&archive(protocol, format), dir);
+    unpack(archive, dir);
     let old = fs::read_to_string(file).unwrap();
     let moved = |line| if is_address(line) { addresses.next().unwrap() } else { line };
     fs::write(file, old.lines().map(moved).collect::<Vec<_>>().join("\n") + "\n").unwrap();
@@ -228,6 +235,36 @@ fn a_ring_of_release_0_1_9_opens_whole() {
 }
 
 #[test]
+fn a_chain_of_format_7_opens_whole() {
+    let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 7));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 25);
+}
+
+#[test]
+fn a_ring_of_format_7_opens_whole() {
+    let cluster = opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 7));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 8);
+}
+
+#[test]
+fn two_chains_of_format_7_open_whole_in_the_middle_of_a_move() {
+    let cluster = Cluster::set_up(Setup {
+        options: &["--nodes", "2", "--chains", "2"],
+        before_start: Some(|file| replace_with(file, &named_archive("moves-7"))),
+        ..Setup::default()
+    });
+    let expected = expected(cluster.dir.path()).into_iter();
+    let expected: Content = expected.map(|(key, mut may)| (key, may.remove(0))).collect();
+    let keys: Vec<_> = expected.keys().cloned().collect();
+    assert!(keys.len() > 100 && content(&cluster, 0, &keys) == expected);
+    cluster.until_healthy();
+    assert!(cluster.operate("chains").unwrap().contains("keys copied"));
+    cluster.operate("chains cancel").unwrap();
+    cluster.move_keys(2, "--all");
+    assert!(content(&cluster, 0, &keys) == expected);
+}
+
+#[test]
 fn the_last_release_has_its_archives() {
     let (_, commit) = crate::interface::releases::all().pop().unwrap();
     for protocol in [Protocol::Chain, Protocol::Ring] {
@@ -279,6 +316,7 @@ fn a_released_backup_of_one_moment_is_restored_whole() {
     let restore = ["restore", "moment", "--into"];
     assert!(comes_back_whole(Protocol::Chain, 5, restore) > 15);
     assert!(comes_back_whole(Protocol::Chain, 6, restore) > 30);
+    assert!(comes_back_whole(Protocol::Chain, 7, restore) > 25);
     assert!(comes_back_whole(Protocol::Ring, 5, restore) > 8);
 }
 

@@ -93,7 +93,7 @@ features! {
     has_quic: THREE,
     /// Whether a ring's replicas handle keys in groups, and keep promises in memory.
     groups_keys: THREE,
-    /// Whether a journal's records may refer to values in earlier ones.
+    /// Whether stores have format 7, whose journal refers to values in earlier records.
     journals_references: THREE,
     /// Whether chains can be added, and keys can move between them.
     moves_keys: THREE,

@@ -82,7 +82,7 @@ use std::fmt;
 use std::iter::once;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -92,7 +92,8 @@ use serde::de::DeserializeOwned;
 
 pub use crate::compat::Room;
 use crate::disk::{DiskError, Disks};
-use crate::store::{Identity, LmdbDisk, LmdbStore, NewestFile, Originals, Position, Published};
+use crate::store::{FORMAT, Identity, LmdbDisk, LmdbStore};
+use crate::store::{NewestFile, Originals, Position, Published};
 use checkpoint::{Checkpointer, InactiveFile, Save, Shared};
 #[doc(hidden)]
 pub use file::delay_syncs;
@@ -163,27 +164,28 @@ pub struct Journal<K, V> {
     length: Length,
     room: FreeSpace,
     upgrade: Upgrade,
-    is_upgraded: bool,
+    /// The oldest format among the stores.
+    format: u32,
 }
 
-/// The switches that let a journal and its stores take formats that older releases lack.
+/// The store format from which records may refer to values in earlier ones.
+const REFERRING_FORMAT: u32 = 7;
+
+/// A switch that raises the [format](FORMAT) of a journal's stores. That is durable before any
+/// later save, and cannot be undone.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
-pub struct Upgrade {
-    stores: Arc<AtomicBool>,
-    references: Arc<AtomicBool>,
-}
+pub struct Upgrade(Arc<AtomicU32>);
 
 impl Upgrade {
-    /// Raises the stores to the newest [format](crate::store::FORMAT). That is durable before any
-    /// later save, and cannot be undone.
+    /// Asks for the newest format.
     pub fn request(&self) {
-        self.stores.store(true, Ordering::Release);
+        self.request_format(FORMAT);
     }
 
-    /// Lets records refer to values in earlier ones, until the journal is closed.
-    pub fn allow_references(&self) {
-        self.references.store(true, Ordering::Release);
+    /// Asks for a format that an earlier release may have too.
+    pub fn request_format(&self, format: u32) {
+        self.0.fetch_max(format.min(FORMAT), Ordering::Release);
     }
 }
 
@@ -270,7 +272,7 @@ where
             Some(Save { store, record: index.record, at_once: false })
         });
         let is_other_full = matches!(other, InactiveFile::Full(_));
-        let is_upgraded = stores.iter().all(LmdbDisk::is_upgraded);
+        let format = stores.iter().map(LmdbDisk::marked_format).min().unwrap_or(0);
         let shared = Shared::new(dir.to_path_buf(), lacked.collect(), number, other);
         let shared = Arc::new(shared);
         let switched = Instant::now();
@@ -309,7 +311,7 @@ where
             length: Length { journal: Identity(journal), records: Arc::new(number.into()) },
             room,
             upgrade: Upgrade::default(),
-            is_upgraded,
+            format,
         })
     }
 
@@ -342,16 +344,17 @@ where
         self.shared.activity.clone()
     }
 
-    /// Returns the switches that raise the formats.
+    /// Returns the switch that raises the stores' format.
     #[doc(hidden)]
     pub fn upgrade(&self) -> Upgrade {
         self.upgrade.clone()
     }
 
     fn upgrade_if_requested(&mut self) -> Result<(), DiskError> {
-        if !self.is_upgraded && self.upgrade.stores.load(Ordering::Acquire) {
-            self.shared.upgrade()?;
-            self.is_upgraded = true;
+        let format = self.upgrade.0.load(Ordering::Acquire);
+        if self.format < format {
+            self.shared.upgrade(format)?;
+            self.format = format;
         }
         Ok(())
     }
@@ -474,7 +477,7 @@ where
         start: usize,
         long: usize,
     ) -> Result<(), DiskError> {
-        let may_refer = self.upgrade.references.load(Ordering::Acquire);
+        let may_refer = self.format >= REFERRING_FORMAT;
         let (mut parts, mut length) = (Vec::with_capacity(saves.len()), self.record.len() - start);
         for (store, save) in saves {
             let place = self.file.end() + length + part::HEADER;

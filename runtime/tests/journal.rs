@@ -533,6 +533,9 @@ fn stores_keep_the_previous_format_until_an_upgrade_is_requested() {
     let mut node = Node::start(dir.path(), 1);
     node.run(50);
     assert_eq!(NAMES.map(newest), [5; 3]);
+    node.journal.upgrade().request_format(6);
+    node.run(1);
+    assert_eq!(NAMES.map(newest), [6; 3]);
     node.journal.upgrade().request();
     node.run(1);
     assert_eq!(NAMES.map(newest), [FORMAT; 3]);

@@ -246,7 +246,7 @@ fn every_power_cut_leaves_the_values_that_records_refer_to() {
     let dir = power::quick_dir();
     init(dir.path());
     let mut journal = open_within::<Arc<str>>(dir.path(), OPTIONS, None).unwrap();
-    journal.upgrade().allow_references();
+    journal.upgrade().request();
     let mut stores = [0, 1].map(|place| journal.load(place).unwrap().unwrap());
     let paths = FILES.map(|name| dir.path().join(name));
     let before = paths.iter().map(|path| fs::read(path).unwrap()).collect();

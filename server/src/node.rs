@@ -645,9 +645,9 @@ fn start_tasks<P: Operate>(
 /// Raises each format on the disk once no node may go back to a release that lacks it.
 async fn upgrade_stores<P: Operate>(context: Arc<Context<P>>, upgrade: Upgrade) {
     context.level.reached(Level::packs_rows).await;
-    upgrade.request();
+    upgrade.request_format(6);
     context.level.reached(Level::journals_references).await;
-    upgrade.allow_references();
+    upgrade.request_format(7);
 }
 
 /// Continuously compares the replica's data with its peers'. Returns an error if another replica

@@ -4,8 +4,8 @@
 
 PROGRAM is the `chainring` of that release, and FORMAT is its store format. The archives here were
 written by commits cd87285 (format 1), ea617ef (2), 8f49a4a (3), 8c1894e with the export of all
-types (4), and versions 0.1.4 (5) and 0.1.9 (6). Never make one again with a later program: add
-archives for a new format instead. Needs redis-py, GNU tar and xz.
+types (4), and versions 0.1.4 (5), 0.1.9 (6) and 0.1.10 (7). Never make one again with a later
+program: add archives for a new format instead. Needs redis-py, GNU tar and xz.
 
 For a later release with the same format, give FORMAT its commit as a suffix, as in `5-dcc2888`.
 
@@ -20,6 +20,9 @@ strings hold one byte a character. If the release can export, `backup` has the k
 From format 4 on, a chain also has the keys of `TYPED`, in its stores and in `backup`. `reads.json`
 lists commands that read them, each with the words of its reply. From format 5 on, a ring has those
 of `STRINGS` in the same way, and `moment` is what `chainring backup` wrote of the same keys.
+
+From format 7 on, the archive `moves` has two chains of one node, with the keys of `settled()`. Some
+have moved, and the nodes were killed while the others were moving.
 """
 
 import json
@@ -46,6 +49,9 @@ TIMEOUTS = "[timeouts]\nheartbeat = 100\nlease = 1000\ngrant = 1200\nsuspect = 1
 # The year 2100.
 LATE = "4102444800000"
 LONG = "x" * 700
+
+# The feature level from which stores have each format.
+LEVELS = {6: 2, 7: 3}
 
 # Commands with the words of their replies, or with None for those that write.
 TYPED: list[tuple[str, str | None]] = [
@@ -217,12 +223,12 @@ class Writer(threading.Thread):
 
 
 class Cluster:
-    """Three nodes of the release, as processes."""
+    """The nodes of the release, as processes."""
 
-    def __init__(self, program: str, protocol: str, directory: Path) -> None:
+    def __init__(self, program: str, protocol: str, directory: Path, *options: str) -> None:
         self.program, self.file = program, directory / "cluster.toml"
         make = [program, "cluster", protocol, "--only-init", "--resp-port", "0", "--dir"]
-        subprocess.run([*make, directory], check=True, stdout=subprocess.DEVNULL)
+        subprocess.run([*make, directory, *options], check=True, stdout=subprocess.DEVNULL)
         text = self.file.read_text().replace("[[node]]", TIMEOUTS + "[[node]]", 1)
         self.file.write_text(text)
         self.ports = [int(port) for port in re.findall(r'resp = ".*:(\d+)"', text)]
@@ -306,7 +312,6 @@ def write(cluster: Cluster, typed: list[tuple[str, str | None]], level: int | No
 
 
 def make(program: str, protocol: str, label: str, previous: str | None) -> None:
-    archive = Path(__file__).resolve().with_name(f"{protocol}-{label}.tar.xz")
     number = int(label.partition("-")[0])
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
@@ -321,21 +326,48 @@ def make(program: str, protocol: str, label: str, previous: str | None) -> None:
                 cluster.kill(1, 2, 3)
                 typed = typed + PACKED
             cluster.program = program
-            expected = write(cluster, typed if number >= since else [], 2 if number >= 6 else None)
+            expected = write(cluster, typed if number >= since else [], LEVELS.get(number))
         finally:
             cluster.kill(*cluster.nodes)
-        keys = {
-            key.decode("latin-1"): [None if v is None else v.decode("latin-1") for v in values]
-            for key, values in expected.items()
-        }
-        (directory / "keys.json").write_text(json.dumps(keys, indent=0, sort_keys=True))
-        # Stores and journals are mostly space that is reserved: holes keep the archive small.
-        for file in directory.rglob("*"):
-            if file.is_file() and file.stat().st_size > 0:
-                subprocess.run(["fallocate", "--dig-holes", file], check=True)
-        tar = ["tar", "--create", "--sparse", "--sort=name", "--owner=0", "--group=0"]
-        tar += ["--numeric-owner", "--xz", "--directory", name]
-        subprocess.run([*tar, "--file", archive, "."], check=True)
+        pack(directory, f"{protocol}-{label}", expected)
+
+
+def make_moves(program: str, label: str) -> None:
+    with tempfile.TemporaryDirectory() as name:
+        cluster = Cluster(program, "chain", Path(name), "--nodes", "2", "--chains", "2")
+        config = ["--config", str(cluster.file)]
+        chains = [program, "chains", *config]
+        try:
+            cluster.start(1, 2)
+            files = [cluster.file.with_name(f"node-{node}") / "level" for node in cluster.nodes]
+            until("the level is in use", lambda: all(has_level(file, 3) for file in files))
+            for key, value in settled().items():
+                connect(cluster.ports[0]).set(key, value)
+            move = [program, "chains", "move", *config, "--to", "2", "--prefix"]
+            subprocess.run([*move, "settled:1", "--force"], check=True)
+            with subprocess.Popen([*move, "settled:", "--watch", "600"]) as moving:
+                until("all is copied", lambda: b"keys copied" in subprocess.check_output(chains))
+                cluster.kill(1, 2)
+                moving.kill()
+        finally:
+            cluster.kill(*cluster.nodes)
+        pack(Path(name), f"moves-{label}", {key: [value] for key, value in settled().items()})
+
+
+def pack(directory: Path, name: str, expected: Expected) -> None:
+    archive = Path(__file__).resolve().with_name(f"{name}.tar.xz")
+    keys = {
+        key.decode("latin-1"): [None if v is None else v.decode("latin-1") for v in values]
+        for key, values in expected.items()
+    }
+    (directory / "keys.json").write_text(json.dumps(keys, indent=0, sort_keys=True))
+    # Stores and journals are mostly space that is reserved: holes keep the archive small.
+    for file in directory.rglob("*"):
+        if file.is_file() and file.stat().st_size > 0:
+            subprocess.run(["fallocate", "--dig-holes", file], check=True)
+    tar = ["tar", "--create", "--sparse", "--sort=name", "--owner=0", "--group=0"]
+    tar += ["--numeric-owner", "--xz", "--directory", str(directory)]
+    subprocess.run([*tar, "--file", archive, "."], check=True)
     print(f"{archive.name}: {len(expected)} keys, {archive.stat().st_size} bytes")
 
 
@@ -345,6 +377,8 @@ def main() -> None:
     program, label, *previous = sys.argv[1:]
     for protocol in ("chain", "ring"):
         make(program, protocol, label, previous[0] if previous else None)
+    if int(label.partition("-")[0]) >= 7:
+        make_moves(program, label)
 
 
 if __name__ == "__main__":

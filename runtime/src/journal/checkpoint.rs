@@ -17,7 +17,7 @@ use super::slices::Copied;
 use super::{Activity, FreeSpace, JournalOptions};
 use crate::allocator::{keep_malloc_memory, release, release_malloc_memory};
 use crate::disk::{Disk, DiskError};
-use crate::store::{JournalPosition, LmdbDisk, LmdbStore, SliceLimit, UNSLICED};
+use crate::store::{FORMAT, JournalPosition, LmdbDisk, LmdbStore, SliceLimit, UNSLICED};
 use crate::store::{free_spare_buffers, growth_limit};
 
 /// A journal file that fills within this time is enlarged.
@@ -85,8 +85,8 @@ struct State<K, V> {
     /// The recycled, empty file that the journal will rotate to next.
     next: Option<JournalFile>,
     is_awaited: bool,
-    /// Whether the disk thread waits for the stores to take the newest format.
-    upgrades: bool,
+    /// The format that the disk thread waits for the stores to take.
+    upgrade: Option<u32>,
     /// When the journal was closed.
     ended: Option<Instant>,
     has_failed: bool,
@@ -117,7 +117,7 @@ impl<K, V> Shared<K, V> {
             latest: Instant::now(),
             plan: Plan::default(),
             is_awaited: false,
-            upgrades: false,
+            upgrade: None,
             ended: None,
             has_failed: false,
             error: None,
@@ -158,11 +158,11 @@ impl<K, V> Shared<K, V> {
         self.wait(|state| (state.applied == state.submitted).then_some(()))
     }
 
-    /// Raises all stores to the newest format, and waits until that is durable.
-    pub fn upgrade(&self) -> Result<(), DiskError> {
-        self.lock().upgrades = true;
+    /// Raises the format of all stores, and waits until that is durable.
+    pub fn upgrade(&self, format: u32) -> Result<(), DiskError> {
+        self.lock().upgrade = Some(format);
         self.work_ready.notify_one();
-        self.wait(|state| (!state.upgrades).then_some(()))
+        self.wait(|state| state.upgrade.is_none().then_some(()))
     }
 
     pub fn plan(&self) -> Plan {
@@ -288,7 +288,7 @@ where
             let is_late = state.since.is_some_and(|since| since.elapsed() >= lag);
             let is_asked = ends || state.is_awaited || state.left.is_some() || is_late;
             let timeout = MAINTENANCE_INTERVAL.saturating_sub(start.elapsed());
-            if is_asked || state.upgrades || timeout.is_zero() {
+            if is_asked || state.upgrade.is_some() || timeout.is_zero() {
                 let none = state.saves.iter().map(|_| None).collect();
                 let saves = if is_asked { mem::replace(&mut state.saves, none) } else { none };
                 if is_asked {
@@ -304,9 +304,10 @@ where
 
     /// Does the work, and returns whether the thread goes on.
     fn checkpoint(&mut self, work: Work<K, V>) -> Result<bool, DiskError> {
-        if self.shared.lock().upgrades {
-            self.stores.iter_mut().try_for_each(|store| store.upgrade(self.journal))?;
-            self.shared.lock().upgrades = false;
+        let upgrade = self.shared.lock().upgrade;
+        if let Some(format) = upgrade {
+            self.stores.iter_mut().try_for_each(|store| store.upgrade(self.journal, format))?;
+            self.shared.lock().upgrade = None;
             self.shared.work_done.notify_all();
         }
         let is_all = work.saves.iter().any(Option::is_some) || work.left.is_some();
@@ -407,7 +408,8 @@ where
             })?);
         }
         // All commits wait for an upgrade, so none may find a long checkpoint under way.
-        let memory = if self.stores.iter().all(LmdbDisk::is_upgraded) { self.memory } else { 0 };
+        let is_upgraded = self.stores.iter().all(|store| store.marked_format() == FORMAT);
+        let memory = if is_upgraded { self.memory } else { 0 };
         let plan = Plan::new(usual, memory, leaves, largest.1, growth_limit(&self.shared.dir, 0));
         self.stores.iter().for_each(|store| store.published().size_tables(plan.bytes / 4));
         self.shared.lock().plan = plan;

@@ -42,7 +42,7 @@ const TEMP_NAME: &str = "init.tmp";
 
 /// The newest store format. A store in a newer format is rejected. A node's stores take this format
 /// only when no node of its cluster may go back to an older release.
-pub const FORMAT: u32 = 6;
+pub const FORMAT: u32 = 7;
 /// The format of a new store, which the previous release can open. A store in an older format is
 /// upgraded to it by its first commit, or when its journal is opened.
 const COMPATIBLE_FORMAT: u32 = 5;
@@ -353,15 +353,16 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         self.advance(self.store(), Some(recorded), |_| UNSLICED, drop, |_| true).map(drop)
     }
 
-    /// Raises the store's format to [`FORMAT`], after which older releases refuse the store.
-    pub(crate) fn upgrade(&mut self, journal: u128) -> Result<(), DiskError> {
-        self.is_outdated |= std::mem::replace(&mut self.format, FORMAT) < FORMAT;
+    /// Raises the store's format, after which the releases that lack it refuse the store.
+    pub(crate) fn upgrade(&mut self, journal: u128, format: u32) -> Result<(), DiskError> {
+        self.is_outdated |= self.format < format;
+        self.format = self.format.max(format);
         self.mark(journal)
     }
 
-    /// Returns whether the store has the newest format.
-    pub(crate) fn is_upgraded(&self) -> bool {
-        self.format == FORMAT && !self.is_outdated
+    /// Returns the format that the store is marked with, or 0 while its mark is outdated.
+    pub(crate) fn marked_format(&self) -> u32 {
+        if self.is_outdated { 0 } else { self.format }
     }
 
     /// Returns the size of the leaf pages, over which random writes spread.
