@@ -116,6 +116,11 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
     if !args.yes && !confirmed()? {
         return Err("nothing was removed".to_string());
     }
+    // The coordinator that proposes the view removes only the nodes that it suspects itself.
+    let start = Instant::now();
+    while start.elapsed() < PATIENCE / 2 && !all_suspect(&look(&args.cluster, &cluster)?, &nodes) {
+        std::thread::sleep(AGAIN);
+    }
     let epoch = before.epoch.to_string();
     // Nodes of every release know the older name.
     let order: Vec<_> =
@@ -174,7 +179,13 @@ fn unsuspected(ring: &RingReport) -> Vec<u32> {
     silent.filter_map(|place| place.node).collect()
 }
 
-/// Reports which of these replicas were removed. One that came back in time stays.
+/// Returns whether every coordinator that answers suspects all of these nodes.
+fn all_suspect(ring: &RingReport, nodes: &[u32]) -> bool {
+    let mut asked = ring.coordinators.iter().filter(|coordinator| coordinator.reachable);
+    asked.all(|coordinator| nodes.iter().all(|node| coordinator.suspects.contains(node)))
+}
+
+/// Reports which of these replicas were removed. One that a coordinator still hears stays.
 fn given_up(now: &RingReport, replicas: &[String]) -> Result<ExitCode, String> {
     let is_named = |place: &&NodeOfRing| replicas.contains(&place.actor.to_string());
     let (back, lost): (Vec<_>, Vec<_>) =
@@ -197,8 +208,18 @@ fn given_up(now: &RingReport, replicas: &[String]) -> Result<ExitCode, String> {
         now.epoch
     );
     say!("`{} status` shows the progress.", me());
+    let (back, silent): (Vec<_>, Vec<_>) =
+        back.into_iter().partition(|place| place.unreachable.is_none());
     if !back.is_empty() {
         say!("{} came back in time, and stays.", names(&back));
+    }
+    if !silent.is_empty() {
+        return Err(format!(
+            "{} does not answer, but stays, because a coordinator did not suspect it. If `{} \
+             status` still lists ranges without a majority, run this command again",
+            names(&silent),
+            me()
+        ));
     }
     Ok(ExitCode::SUCCESS)
 }
