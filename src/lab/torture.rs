@@ -302,7 +302,7 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     let (seen, histories, strange) = clients.stop();
     complaints.extend(strange);
     let views = watch.stop(&nodes.cluster);
-    nodes.stop();
+    complaints.extend(nodes.stop());
     if network.is_some() {
         say!("{}", nodes.links.traffic());
     }
@@ -330,7 +330,7 @@ fn await_level(nodes: &Nodes) -> Result<(), String> {
     Ok(())
 }
 
-/// Waits until `status` says HEALTHY and clients are answered. Returns how long that took.
+/// Waits until `status` says HEALTHY and each chain takes a write. Returns how long that took.
 fn heal(
     nodes: &mut Nodes,
     clients: &Clients,
@@ -340,14 +340,14 @@ fn heal(
     loop {
         // This restarts a node that was slow to exit after its disk was full.
         complaints.extend(nodes.ended());
-        let (is_healthy, said) = status::is_healthy(&nodes.cluster);
+        let (is_healthy, mut said) = status::is_healthy(&nodes.cluster);
         if is_healthy {
             let healed = start.elapsed();
-            let answered = clients.answered();
-            std::thread::sleep(AFTERWARDS);
-            if clients.answered() > answered {
+            if clients.can_write() {
+                std::thread::sleep(AFTERWARDS);
                 return Ok(healed);
             }
+            said += ", but a write failed";
         }
         if start.elapsed() >= HEAL {
             return Err(said);

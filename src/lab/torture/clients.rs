@@ -2,9 +2,9 @@
 
 use super::asks::{Ask, Habits, Key};
 use super::soak;
-use super::workloads::session::{Session, Shared};
+use super::workloads::session::{Session, Shared, is_garbled, number};
 use super::workloads::{Histories, Workload, large, locks, queue, transactions};
-use super::workloads::{caches, messages, moves, pauses, scripts};
+use super::workloads::{caches, counters, messages, moves, pauses, scripts};
 use chainring_client::Connection;
 use chainring_proofs::history::search::{Call, Told};
 use redis::ConnectionLike;
@@ -80,9 +80,13 @@ impl Clients {
         thread.map(|thread| self.threads.push(thread))
     }
 
-    /// How many commands were answered so far.
-    pub fn answered(&self) -> u64 {
-        self.shared.answered.load(Ordering::Relaxed)
+    /// Returns whether a write to each chain is acknowledged, within a few attempts.
+    pub fn can_write(&self) -> bool {
+        let mut session = Session::new(&self.shared, self.shared.process());
+        counters::keys("healed", self.shared.chains).iter().all(|key| {
+            let command = redis::Cmd::incr(key, 1);
+            (0..5).any(|_| matches!(session.ask(&command, number::<u64>), Some((_, Some(_)))))
+        })
     }
 
     /// Stops the clients and drains the queues. Returns the histories, and any invalid replies.
@@ -192,8 +196,8 @@ impl<'a> Client<'a> {
             },
             Err(error) => match error.code() {
                 Some("TRYAGAIN" | "OOM") => return End::Refused,
-                Some("UNKNOWN") | None => return End::Unknown,
-                Some(_) => error.to_string(),
+                Some("UNKNOWN") | None if !is_garbled(&error) => return End::Unknown,
+                _ => error.to_string(),
             },
         };
         self.shared.complain(node, &ask.command, &strange);
@@ -247,7 +251,8 @@ mod tests {
         };
         let (start, doors) = (Instant::now(), Doors::of(address));
         let clients = Clients::start(&workloads, 4, Shared::new(1, start, doors, None)).unwrap();
-        while clients.answered() < 2000 && start.elapsed() < Duration::from_secs(60) {
+        let answered = || clients.shared.answered.load(Ordering::Relaxed);
+        while answered() < 2000 && start.elapsed() < Duration::from_secs(60) {
             thread::sleep(Duration::from_millis(20));
         }
         let (_, histories, complaints) = clients.stop();

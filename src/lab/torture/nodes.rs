@@ -19,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -407,7 +408,7 @@ impl Nodes {
         for (id, status) in self.processes.reap() {
             self.states.insert(id, State::Down);
             // A node with a full disk may exit with an error, but must not crash.
-            if self.full.contains(&id) && status.signal().is_none() {
+            if self.full.contains(&id) && !is_crash(status) {
                 continue;
             }
             let log = std::fs::read_to_string(self.processes.log(id)).unwrap_or_default();
@@ -427,9 +428,18 @@ impl Nodes {
         complaints
     }
 
-    /// Stops all nodes.
-    pub fn stop(&mut self) {
+    /// Stops all nodes. Returns a complaint for each one that crashes meanwhile.
+    pub fn stop(&mut self) -> Vec<String> {
+        self.states.keys().for_each(|id| self.processes.signal(*id, Signal::TERM));
+        let mut crashes = Vec::new();
+        while self.states.keys().any(|id| self.processes.pid(*id).is_some()) {
+            let crashed = self.processes.reap().into_iter().filter(|(_, end)| is_crash(*end));
+            crashes
+                .extend(crashed.map(|(id, end)| format!("node {id} crashed at its stop ({end})")));
+            std::thread::sleep(Duration::from_millis(10));
+        }
         self.processes.stop();
+        crashes
     }
 
     /// Replays the traces of all nodes, newcomers too. The nodes have to be stopped.
@@ -446,6 +456,11 @@ impl Nodes {
             )
         })
     }
+}
+
+/// Whether a node has ended by a panic or a signal. SIGTERM ends one that is only starting.
+fn is_crash(end: ExitStatus) -> bool {
+    end.code() == Some(101) || end.signal().is_some_and(|signal| signal != Signal::TERM.as_raw())
 }
 
 fn write(file: &Path, text: &str) -> Result<(), String> {

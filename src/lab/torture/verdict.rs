@@ -2,11 +2,13 @@
 
 use super::Run;
 use super::asks::Key;
+use super::clients::Seen;
 use super::workloads::{Finding, Workload};
 use crate::lab::table::count;
 use chainring::node::trace::Replayed;
+use chainring_model::kv::Outcome;
 use chainring_proofs::checker::run::grouped;
-use chainring_proofs::history::search::{self, Call, judge};
+use chainring_proofs::history::search::{self, Call, Told, judge};
 use chainring_proofs::refinement::Tally;
 use chainring_proofs::threads::side_by_side;
 use std::collections::BTreeMap;
@@ -57,16 +59,21 @@ impl Verdict {
         given_up.sort_unstable();
         let judged =
             |workload: &Workload| Some((*workload, run.histories.judge(*workload, max_pause)?));
+        let has_registers = run.workloads.contains(&Workload::Registers);
+        // A linearizable read of a value also shows that a write has taken effect.
+        let has_value = |seen: &Seen| matches!(seen.call.told, Told::Outcome(Outcome::Value(_)));
+        let gap = (has_registers && !run.seen.iter().any(has_value))
+            .then(|| "registers: no client has read a written value".to_string());
         Verdict {
-            has_registers: run.workloads.contains(&Workload::Registers),
+            has_registers,
             findings: run.workloads.iter().filter_map(judged).collect(),
             keys: keys.len(),
-            operations: run.seen.len(),
+            operations: keys.iter().map(|(_, places)| places.len()).sum(),
             wrong,
             given_up,
             healed: run.healed.clone(),
             replayed: run.replayed.clone(),
-            complaints: run.complaints.clone(),
+            complaints: run.complaints.iter().cloned().chain(gap).collect(),
         }
     }
 
@@ -141,5 +148,36 @@ impl Display for Verdict {
                 "FAILED: see above; {operations} operations on {keys} keys show no wrong answer"
             ),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use chainring_model::kv::{Op, Refusal};
+
+    #[test]
+    fn registers_that_nobody_could_write_are_not_right() {
+        let verdict = |told: Outcome, is_refused| {
+            let seen = |op, began, told, is_refused| {
+                let key = Key { counts: false, number: 0, age: 0 };
+                let call = Call { op, began, ended: Some(began + 1), told };
+                Seen { process: 0, node: 1, key, call, is_refused }
+            };
+            let write = seen(Op::Put("a".into()), 0, Told::Nothing, is_refused);
+            let run = Run {
+                workloads: vec![Workload::Registers],
+                seen: vec![write, seen(Op::Get, 2, Told::Outcome(told), false)],
+                histories: Default::default(),
+                acts: Vec::new(),
+                views: Vec::new(),
+                healed: Ok(Duration::ZERO),
+                replayed: None,
+                complaints: Vec::new(),
+            };
+            Verdict::of(&run, None).to_string()
+        };
+        assert!(verdict(Outcome::Value("a".into()), false).starts_with("RIGHT: 2 operations"));
+        assert!(verdict(Outcome::Refused(Refusal::Absent), true).contains("written value\nFAILED"));
     }
 }

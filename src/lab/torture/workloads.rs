@@ -1,7 +1,7 @@
 //! The workloads that only chains can run. Each has its clients, its history and its judge.
 
 pub mod caches;
-mod counters;
+pub mod counters;
 pub mod large;
 mod listener;
 pub mod locks;

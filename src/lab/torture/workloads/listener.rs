@@ -1,6 +1,6 @@
 //! A connection that stays at one node, and receives pushes between its replies.
 
-use super::session::{Session, Shared};
+use super::session::{Session, Shared, is_refusal};
 use super::{Outcome, Sent};
 use chainring_client::Connection;
 use redis::{Cmd, ConnectionLike, PushKind, Value};
@@ -32,7 +32,13 @@ impl<'a> Listener<'a> {
         loop {
             match self.connection.req_packed_command(&std::mem::take(&mut unsent)).ok()? {
                 Value::Push { kind, data } if kind != PushKind::Subscribe => self.pushes.push(data),
-                Value::ServerError(_) => return None,
+                reply if is_refusal(&reply) => return None,
+                Value::ServerError(error) => {
+                    if error.code() != "UNKNOWN" {
+                        self.shared.complain(sent.node, command, &format!("{error:?}"));
+                    }
+                    return None;
+                }
                 reply => return Some((Sent { ended: self.shared.now(), ..sent }, reply)),
             }
         }

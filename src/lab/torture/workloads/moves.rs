@@ -63,7 +63,10 @@ pub fn run(mut session: Session<'_>, place: u32) -> Vec<(Sent, Op)> {
         let began = shared.now();
         let (op, pause_ms) = match place {
             0 => (move_keys(&mut session, &operator), 200),
-            1 => (back_up(&session, &operator), 10_000),
+            1 => match back_up(&session, &operator) {
+                Ok(None) => (Ok(None), 500),
+                ended => (ended, 10_000),
+            },
             _ => (Ok(scan(&mut session)), 50),
         };
         let (process, ended) = (shared.process(), shared.now());
@@ -142,7 +145,7 @@ pub fn judge(history: &[(Sent, Op)]) -> Finding {
     Finding {
         summary: format!("beside {moves} moves, {scans} scans and {backups} backups missed no key"),
         violations,
-        gap: (moves == 0 || scans == 0).then_some("no move or no scan has ended"),
+        gap: counts.contains(&0).then_some("no move, no scan or no backup has ended"),
     }
 }
 
@@ -157,6 +160,7 @@ mod tests {
             judge(&ops.map(|op| (Sent::between(0, 1, Outcome::Done), op)))
         };
         of(Op::Backup(KEYS)).assert("");
+        assert!(of(Op::Backup(KEYS)).gap.is_none() && of(Op::Move).gap.is_some());
         of(Op::Scan(KEYS - 1)).assert("scan 199");
         of(Op::Backup(KEYS + 1)).assert("backup 201");
     }

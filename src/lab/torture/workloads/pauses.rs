@@ -14,12 +14,13 @@ pub fn run(session: Session<'_>, place: u32) -> Vec<(Sent, Op)> {
     count(session, chain, &Cmd::incr(&keys[chain as usize], 1), 100)
 }
 
-/// Finds the longest pause after each chain's first write, and those of more than `limit` seconds.
+/// Finds the longest pause, and those of more than `limit` seconds.
 pub fn judge(history: &[(Sent, Op)], limit: Option<u32>) -> Finding {
     let (writes, mut pauses) = (Writes::of(history), Vec::new());
-    let end = history.iter().map(|(sent, _)| sent.began).max();
+    let began = || history.iter().map(|(sent, _)| sent.began);
+    let (start, end) = (began().min(), began().max());
     for (chain, writes) in (1..).zip(&writes) {
-        let times = writes.0.iter().map(|(sent, _)| sent.ended).chain(end);
+        let times = start.into_iter().chain(writes.0.iter().map(|(sent, _)| sent.ended)).chain(end);
         let times = Vec::from_iter(times.map(|nanos| nanos as f64 / 1e9));
         pauses.extend(times.windows(2).map(|pair| (pair[1] - pair[0], pair[0], chain)));
     }
@@ -42,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pause_counts_also_if_it_never_ends() {
+    fn a_pause_counts_also_at_the_start_and_if_it_never_ends() {
         let mut history = vec![counted(0, 1000, 1), counted(1000, 3500, 2)];
         assert!(judge(&history, None).summary.contains("for 2.5 s, from 1.0 s on"));
         judge(&history, Some(2)).assert("for 2.5 s");
@@ -50,5 +51,6 @@ mod tests {
         let open = Op::Count { chain: 0, value: None };
         history.push((Sent::between(7500, 8000, Outcome::Unknown), open));
         judge(&history, Some(3)).assert("for 4.0 s");
+        judge(&[counted(0, 9000, 1)], Some(3)).assert("for 9.0 s, from 0.0 s on");
     }
 }

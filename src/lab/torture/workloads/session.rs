@@ -5,7 +5,7 @@ use crate::lab::torture::nodes::Doors;
 use chainring_client::Connection;
 use chainring_proofs::simulate::dice::Dice;
 use chainring_tools::pages::is_node_failure;
-use redis::{Cmd, ConnectionLike, Value};
+use redis::{Cmd, ConnectionLike, ErrorKind, RedisError, Value};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
@@ -166,6 +166,11 @@ pub fn is_refusal(reply: &Value) -> bool {
         || error.code() == "EXECABORT" && lacks_room
 }
 
+/// Whether a node has sent bytes that are no reply. A reply that is cut short is an error of I/O.
+pub fn is_garbled(error: &RedisError) -> bool {
+    error.kind() == ErrorKind::Parse
+}
+
 /// Parses an integer reply, or a string reply that holds a number.
 pub fn number<T: TryFrom<i64>>(reply: &Value) -> Option<T> {
     let number = match reply {
@@ -212,6 +217,9 @@ impl<'a> Session<'a> {
         self.shared.pace();
         let began = self.shared.now();
         let replies = connection.req_packed_commands(&packed, 0, commands.len());
+        if let Some(error) = replies.as_ref().err().filter(|error| is_garbled(error)) {
+            self.shared.complain(node, &commands[0], &error.to_string());
+        }
         let (ended, replies) = (self.shared.now(), replies.unwrap_or_default());
         if replies.iter().any(is_refusal) {
             self.pause(20);
