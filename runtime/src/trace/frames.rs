@@ -62,11 +62,13 @@ impl Frames {
             if length > MAX_FRAME_LEN || start + length > codec::MAX_LARGE_BYTES {
                 break;
             }
+            let checksum = u32::from_le_bytes([c0, c1, c2, c3]);
             if self.reader.by_ref().take(length as u64).read_to_end(&mut bytes)? < length {
+                self.damaged = has_wrong_length(length, checksum, &bytes[start..]);
                 return Ok(None);
             }
             end += 8 + length as u64;
-            match crc32fast::hash(&bytes[start..]) ^ u32::from_le_bytes([c0, c1, c2, c3]) {
+            match crc32fast::hash(&bytes[start..]) ^ checksum {
                 0 => {
                     self.whole = end;
                     return Ok(Some(bytes));
@@ -78,6 +80,21 @@ impl Frames {
         self.damaged = true;
         Ok(None)
     }
+}
+
+/// Tells whether a frame that passes the end of the file is whole, and only has a damaged length.
+/// Its checksum then matches a prefix of `rest`. Since a long torn frame would match somewhere by
+/// chance, only the lengths that differ in one byte are tried.
+fn has_wrong_length(length: usize, checksum: u32, rest: &[u8]) -> bool {
+    let with_byte = |shift: usize| (0..256).map(move |it| length & !(255 << shift) | it << shift);
+    let mut lengths = Vec::from_iter([0, 8, 16, 24].into_iter().flat_map(with_byte));
+    lengths.retain(|length| (1..=rest.len()).contains(length));
+    lengths.sort_unstable();
+    let (mut hasher, mut from) = (crc32fast::Hasher::new(), 0);
+    lengths.into_iter().any(|to| {
+        hasher.update(&rest[std::mem::replace(&mut from, to)..to]);
+        hasher.clone().finalize() == checksum
+    })
 }
 
 /// Fills `bytes`. Returns `false` if the input ends first.
@@ -138,6 +155,12 @@ mod tests {
         assert!(records == ["first", &long, "last"] && rest == Rest::Nothing);
         let second = 14 + 8 + MAX_FRAME_LEN;
         assert_eq!(read(&bytes[..second]), (vec!["first".into()], Rest::TornEnd, 14));
+        for byte in [0, 1, 2] {
+            let mut short = Vec::new();
+            ["first", "last"].iter().for_each(|record| write(&mut short, record));
+            short[byte] ^= 64;
+            assert_eq!(read(&short), (vec![], Rest::Damage, 0));
+        }
         bytes[second + 100] ^= 1;
         assert_eq!(read(&bytes), (vec!["first".into()], Rest::Damage, 14));
     }
