@@ -211,8 +211,16 @@ fn a_stopped_node_is_verified_and_its_damage_is_found() {
         let dir = cluster.dir.path().to_path_buf();
         ask(&mut cluster.connect(0), "MSET a 1 b 2");
         assert!(run_in(&dir, "verify node-1").unwrap_err().contains("has it open"));
+        cluster.until_newest_level();
         cluster.stop();
         assert!(run_in(&dir, "verify node-1").unwrap().contains("is intact, and has 2 keys"));
+        for name in ["past", "level"] {
+            let file = dir.join("node-1").join(name);
+            let intact = fs::read(&file).unwrap();
+            fs::write(&file, Vec::from_iter(intact.iter().map(|byte| byte ^ 64))).unwrap();
+            assert!(run_in(&dir, "verify node-1").unwrap_err().contains(name));
+            fs::write(&file, intact).unwrap();
+        }
         let gateway = cluster.data_file(0, "gateway");
         let length = fs::metadata(&gateway).unwrap().len();
         fs::write(&gateway, vec![7; length as usize]).unwrap();

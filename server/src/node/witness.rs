@@ -160,6 +160,15 @@ pub(super) struct Running {
     id: Id,
 }
 
+/// Reads the rollback detector's file in a node's directory, if there is one, as a start does.
+pub(crate) fn verify(dir: &Path) -> Result<(), DiskError> {
+    let path = dir.join(FILE);
+    if path.exists() {
+        WholeDisk::<Positions>::open(path)?.load()?;
+    }
+    Ok(())
+}
+
 impl Prepared {
     /// Opens the rollback detector's file, or creates it if it is missing.
     pub fn new(

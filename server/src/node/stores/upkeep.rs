@@ -4,9 +4,12 @@
 use super::added::identity_in;
 use super::{DiskOf, DisksOf, JOURNAL, Rescue, StoresError, options};
 use crate::config;
+use crate::members::Members;
 use crate::node::chain::ChainProtocol;
+use crate::node::level::NodeLevel;
 use crate::node::protocol::{Protocol, Role};
 use crate::node::ring::RingProtocol;
+use crate::node::witness;
 use chainring_runtime::disk::DiskError;
 use chainring_runtime::store::{Check, DATA, LmdbOptions, whose};
 use std::path::Path;
@@ -16,7 +19,7 @@ use std::{fs, io, panic};
 /// every key. Returns a summary of the node's state and the number of keys. No data is changed.
 ///
 /// # Errors
-/// When the node runs, or a store or the journal is damaged, missing or older than the others.
+/// When the node runs, or one of its files is damaged, missing or older than the others.
 pub fn verify(dir: &Path) -> io::Result<(Rescue, u64)> {
     let (mut keys, mut last) = (0, None);
     // Reading a row that cannot be decoded panics, so catch the panic.
@@ -35,6 +38,8 @@ pub fn verify(dir: &Path) -> io::Result<(Rescue, u64)> {
         config::Protocol::Ring => verify_others::<RingProtocol>(dir, rescue.cluster),
     }
     .map_err(io::Error::other)?;
+    NodeLevel::open(dir).and_then(|_| witness::verify(dir)).map_err(io::Error::other)?;
+    Members::load(dir).map_err(io::Error::other)?;
     Ok((rescue, keys))
 }
 
