@@ -61,7 +61,8 @@ pub struct CheckArgs {
     #[arg(long, conflicts_with = "simulate")]
     deep: bool,
     /// Run every mutant instead, or those that the named models catch. A mutant is the protocol
-    /// with one deliberate bug; the exit code is 0 if all are caught.
+    /// with one deliberate bug; the exit code is 0 if all are caught. With --simulate, which misses
+    /// most of them, it is 0 in any case.
     #[arg(long)]
     mutants: bool,
     /// With --mutants: check only that each step follows its specification, and list the mutants

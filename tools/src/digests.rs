@@ -42,7 +42,7 @@ impl Digests {
             (b"SET", [value, options @ ..]) => {
                 self.deadline = options.last().and_then(|at| parse(at));
                 // A read may update the count that a HyperLogLog caches.
-                match value.split_at_checked(16).filter(|_| value.starts_with(b"HYLL")) {
+                match value.split_at_checked(16).filter(|it| is_hyperloglog(it.0)) {
                     Some((header, registers)) => self.element(name, &[&header[..8], registers]),
                     None => self.element(name, &[value]),
                 }
@@ -96,6 +96,11 @@ impl Digests {
         self.end_key();
         self.done
     }
+}
+
+/// Tells whether a header has Redis's magic, one of its two encodings, and its unused bytes.
+fn is_hyperloglog(header: &[u8]) -> bool {
+    matches!(header, [b'H', b'Y', b'L', b'L', 0 | 1, 0, 0, 0, ..])
 }
 
 fn parse<T: std::str::FromStr>(word: &[u8]) -> Option<T> {

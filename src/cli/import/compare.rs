@@ -36,7 +36,10 @@ pub fn run(source: &Source, cluster: &Cluster) -> Result<(), String> {
             (_, None) => "is not in the cluster",
             (None, _) => "is only in the cluster",
             (Some(one), Some(other)) if one.value != other.value => "has another value",
-            (Some(one), Some(other)) if deadline(one).abs_diff(deadline(other)) > margin => {
+            (Some(one), Some(other))
+                if one.deadline.is_some() != other.deadline.is_some()
+                    || deadline(one).abs_diff(deadline(other)) > margin =>
+            {
                 "has another deadline"
             }
             _ => {

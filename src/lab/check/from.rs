@@ -144,7 +144,7 @@ pub fn check(
     }
     let extent = if report.exhaustive { "from there on" } else { "as far as it was explored" };
     say!("nothing can go wrong {extent}");
-    Ok(ExitCode::SUCCESS)
+    Ok(if report.exhaustive { ExitCode::SUCCESS } else { super::limits::INCOMPLETE.into() })
 }
 
 impl Seen {

@@ -11,7 +11,7 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
     vec![
         Entry::new(
             "ring-shipped",
-            "three nodes with every feature of a node, in one view: a key is written and deleted",
+            "three nodes with every feature but groups, in one view: a key is written and deleted",
             Setup::new([Client::new(0, [Op::Put("a".into()), Op::Delete])])
                 .attempts(1)
                 .views(3, 0)
@@ -20,7 +20,7 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
         ),
         Entry::new(
             "ring-shipped-join",
-            "two nodes with every feature of a node: a key is deleted while a third one joins",
+            "two nodes with every feature but groups: a key is deleted while a third one joins",
             deletes
                 .of_two()
                 .planted([0, 1], Planted::value(0, "1"))
