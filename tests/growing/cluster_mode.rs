@@ -1,10 +1,11 @@
 //! `cluster-mode`: clients of Redis Cluster talk to a node of each chain.
 
 use super::{fill, grown};
-use crate::any_node::{ask, with_long_deadline};
+use crate::any_node::{ask, subscriber, with_long_deadline};
 use crate::batches::client::Client;
 use crate::harness::{Cluster, Protocol, answer, eventually, run};
 use redis::{Value, from_redis_value_ref};
+use std::collections::BTreeSet;
 
 /// Returns each range of slots that a node tells of, and the place of its master in the file.
 fn ranges(cluster: &Cluster, node: usize) -> Vec<(u16, u16, usize)> {
@@ -18,11 +19,17 @@ fn ranges(cluster: &Cluster, node: usize) -> Vec<(u16, u16, usize)> {
     ranges.iter().filter_map(range).collect()
 }
 
+fn two_shards() -> Cluster {
+    let options = ["--nodes", "2", "--chains", "2", "--cluster-mode"];
+    let cluster = with_long_deadline(Protocol::Chain, &options);
+    cluster.until_newest_level();
+    cluster.until_healthy();
+    cluster
+}
+
 #[test]
 fn each_chain_has_its_slots_and_counts_only_its_keys() {
-    let options = ["--nodes", "2", "--chains", "2", "--cluster-mode"];
-    let mut cluster = with_long_deadline(Protocol::Chain, &options);
-    cluster.until_newest_level();
+    let mut cluster = two_shards();
     let halves = [(0, 8191, 0), (8192, 16383, 1)];
     eventually("both name both", || (0..2).all(|node| ranges(&cluster, node) == halves));
     fill(&cluster, "k", 100);
@@ -38,11 +45,10 @@ fn each_chain_has_its_slots_and_counts_only_its_keys() {
     (0..100).for_each(|it| Client::of(&cluster, 0).is(&format!("GET k{it}"), &it.to_string()));
     let export = cluster.operate("export -").unwrap();
     assert!((0..100).all(|it| export.contains(&format!("\nk{it}\r"))), "{export}");
-    cluster.restart_with(0, |text| text.replace("deadline = 60000", "deadline = 1000"));
     cluster.kill(1);
-    eventually("the first has all slots", || ranges(&cluster, 0).iter().all(|it| it.2 == 0));
-    let said = Client::of(&cluster, 0).ask("CLUSTER INFO; DBSIZE");
-    assert!(said.contains("cluster_state:fail") && said.contains("; -TRYAGAIN"), "{said}");
+    eventually("it is down", || ask(&cluster, 0, "CLUSTER INFO").contains("cluster_state:fail"));
+    assert!(Client::of(&cluster, 0).ask("DBSIZE").starts_with("-TRYAGAIN"));
+    assert_eq!(ranges(&cluster, 0), moved);
 }
 
 #[test]
@@ -67,4 +73,63 @@ fn the_setting_is_refused_until_each_slot_has_one_owner() {
     );
     let text = std::fs::read_to_string(dir.join("cluster.toml")).unwrap();
     assert!(text.contains("\ncluster-mode = true\n"), "{text}");
+
+    let new = two_shards();
+    assert!(run(&["restore", from, "--into", new.file().to_str().unwrap()]).status.success());
+    assert_eq!(new.sizes(), cluster.sizes());
+}
+
+#[test]
+fn a_scan_finds_the_keys_that_leave_its_chain_meanwhile() {
+    let cluster = two_shards();
+    fill(&cluster, "k", 200);
+    let (own, mut connection) = (cluster.sizes()[1], cluster.connect(1));
+    let mut page = |cursor: u64| -> (u64, Vec<String>) {
+        answer(|| redis::cmd("SCAN").arg(cursor).arg("COUNT").arg(10).query(&mut connection))
+    };
+    let (mut cursor, first) = page(0);
+    assert!(first.len() < own as usize);
+    cluster.move_keys(1, "--slots 8192-16000");
+    let mut found = BTreeSet::from_iter(first);
+    while cursor != 0 {
+        let (next, keys) = page(cursor);
+        found.extend(keys);
+        cursor = next;
+    }
+    assert_eq!(found.len(), 200);
+}
+
+#[test]
+fn the_first_chain_gets_new_functions_while_it_has_no_slots() {
+    let cluster = two_shards();
+    let load = |reply| {
+        let code =
+            format!("#!lua~name=l\nredis.register_function('f',function()~return~{reply}~end)");
+        format!("FUNCTION LOAD REPLACE {code}")
+    };
+    (0..2).for_each(|node| assert_eq!(ask(&cluster, node, &load(1)), "l"));
+    cluster.move_keys(2, "--slots 0-8191");
+    assert_eq!(ask(&cluster, 1, &load(2)), "l");
+    cluster.move_keys(1, "--slots 0-16383");
+    assert_eq!(ask(&cluster, 0, "FCALL f 1 key"), "2");
+}
+
+#[test]
+fn notifications_and_subscribers_add_up_over_the_shards() {
+    let cluster = two_shards();
+    ask(&cluster, 0, "CONFIG SET notify-keyspace-events E$");
+    let line = "subscribe __keyevent@0__:set";
+    let (mut own, mut all) = (subscriber(&cluster, 0, line), Client::of(&cluster, 0));
+    all.is("CHAINRING ALLCHAINS", "OK");
+    all.is(line, "[subscribe __keyevent@0__:set 1]");
+    // The slot of `a` is in the second chain, and that of `b` in the first.
+    ask(&cluster, 0, "SET a 1");
+    all.hears("[message __keyevent@0__:set a]");
+    ask(&cluster, 0, "SET b 1");
+    own.hears("[message __keyevent@0__:set b]");
+    let count = "PUBSUB NUMSUB __keyevent@0__:set";
+    assert_eq!(ask(&cluster, 0, count), "[__keyevent@0__:set 2]");
+    assert_eq!(ask(&cluster, 1, count), "[__keyevent@0__:set 0]");
+    let everywhere = ask(&cluster, 1, &format!("CHAINRING ALLCHAINS; {count}"));
+    assert_eq!(everywhere, "OK; [__keyevent@0__:set 2]");
 }

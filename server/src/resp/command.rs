@@ -309,13 +309,14 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the chains that a command without keys concerns.
-    pub(super) fn scope(&self) -> Scope {
-        // Libraries are told that another shard has the slots of a chain that is down. Its keys
-        // must not go missing from their sums, so the command asks that chain too, and fails.
-        if self.settings.covers_all_chains || self.lacks_a_shard() {
-            Scope::Cluster
+    pub(super) fn scope(&self) -> Result<Scope, Reply> {
+        if self.settings.covers_all_chains {
+            Ok(Scope::Cluster)
+        } else if self.lacks_a_shard() {
+            // Some libraries skip a shard that is down, whose keys would then be missing from sums.
+            Err(Reply::error("TRYAGAIN a chain is down, and this command concerns all of them"))
         } else {
-            Scope::usual(&self.shared.mode)
+            Ok(Scope::usual(&self.shared.mode))
         }
     }
 

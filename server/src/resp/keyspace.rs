@@ -18,6 +18,9 @@ use std::sync::Arc;
 /// Starts a position that was reached by a map other than the first. Its number follows.
 const MAP_TAG: u8 = 255;
 
+/// Takes the place of [`MAP_TAG`] in a listing of one chain that has gone on to all of them.
+const WIDENED_TAG: u8 = 254;
+
 /// The source and scope of a listing of keys.
 pub(super) struct Listing<'a> {
     pub(super) service: &'a dyn DynService,
@@ -70,7 +73,8 @@ pub(super) async fn flush(
 }
 
 /// Executes the item for the slice at a position. If keys have moved since that position was
-/// reached, some may now be behind it, so the walk starts again.
+/// reached, some may now be behind it, so the walk starts again. In cluster mode they may be in a
+/// chain that the client has finished: a listing then covers all chains, and a flush fails.
 async fn slice(
     executor: &Executor,
     (scope, db): (Scope, Option<u8>),
@@ -78,11 +82,19 @@ async fn slice(
     reads: Option<Reads>,
     item: &(dyn Fn(Option<&[u8]>) -> Vec<u8> + Sync),
 ) -> Result<ScanPage, Failure> {
-    let (number, after) = match from.after.as_deref() {
-        Some(&[MAP_TAG, a, b, c, d, ref after @ ..]) => (u32::from_be_bytes([a, b, c, d]), after),
-        after => (0, after.unwrap_or_default()),
+    let (tag, number, after) = match from.after.as_deref() {
+        Some(&[tag @ (MAP_TAG | WIDENED_TAG), a, b, c, d, ref after @ ..]) => {
+            (tag, u32::from_be_bytes([a, b, c, d]), after)
+        }
+        after => (MAP_TAG, 0, after.unwrap_or_default()),
     };
     let attempt = |map: Arc<ShardMap>| async move {
+        let has_moved = number != map.number && *from != Position::default();
+        let widens = scope != Scope::Cluster && (has_moved || tag == WIDENED_TAG);
+        if widens && reads.is_none() {
+            return Err(Miss::Failed(Failure::Unavailable));
+        }
+        let (scope, tag) = if widens { (Scope::Cluster, WIDENED_TAG) } else { (scope, MAP_TAG) };
         let part = if number == map.number { from.part as u32 } else { 0 };
         let mut chains = scope.chains(&map, db).into_iter().filter(|chain| *chain >= part);
         let Some(chain) = chains.next() else {
@@ -96,15 +108,15 @@ async fn slice(
             return Err(Miss::Failed(Failure::TooLarge));
         };
         let next = page.next.map(|after| (chain, after)).or(chains.next().map(|it| (it, &[][..])));
-        let next = next.map(|(chain, after)| position(map.number, chain, after));
+        let next = next.map(|(chain, after)| position((tag, map.number), chain, after));
         Ok(ScanPage { keys: page.names.into_iter().map(Key::from).collect(), next })
     };
     executor.by_one_map(attempt).await
 }
 
 /// Builds the position after a key of a chain, or at its start if `after` is empty.
-fn position(map: u32, chain: u32, after: &[u8]) -> Position {
-    let tag = if map > 0 { [&[MAP_TAG][..], &map.to_be_bytes()].concat() } else { Vec::new() };
+fn position((tag, map): (u8, u32), chain: u32, after: &[u8]) -> Position {
+    let tag = if map > 0 { [&[tag][..], &map.to_be_bytes()].concat() } else { Vec::new() };
     let after = Some([&tag, after].concat()).filter(|after| !after.is_empty());
     Position { part: chain as usize, after: after.map(|after| Key::from(&after[..])) }
 }

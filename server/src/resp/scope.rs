@@ -19,6 +19,17 @@ impl Scope {
         executor.map_or(Scope::Cluster, |it| Scope::Chain(it.node().own_chain() as u32))
     }
 
+    /// Lists the chains whose functions change. Chain 0 keeps the functions even without slots, and
+    /// no library asks it then.
+    pub fn chains_with_functions(self, map: &ShardMap) -> Vec<u32> {
+        let mut chains = self.chains(map, None);
+        let has_slots = || map.slot_ranges().is_none_or(|all| all.iter().any(|range| range.2 == 0));
+        if !chains.contains(&0) && !has_slots() {
+            chains.push(0);
+        }
+        chains
+    }
+
     /// Lists the chains to ask about a database, or about all, in order.
     pub fn chains(self, map: &ShardMap, db: Option<u8>) -> Vec<u32> {
         match self {

@@ -132,25 +132,24 @@ struct Nodes {
 struct Shard {
     /// The first and the last slot of each range.
     slots: Vec<(u16, u16)>,
-    /// The nodes believed to be alive. The first is reported as the master.
+    /// The nodes believed to be alive, if any are. The first is reported as the master.
     nodes: Vec<Address>,
 }
 
 impl Nodes {
     fn of(call: &Call<'_>) -> Self {
         let (executor, gone) = (call.shared.mode.chains(), call.unusable_nodes());
-        let (own, is_cut_off, mut live) = (own(call), call.service.is_cut_off(), others(call));
+        let (own, is_cut_off, mut all) = (own(call), call.service.is_cut_off(), others(call));
         // The others do not list this node.
-        let mut chains = executor.map(|it| it.node().nodes()).unwrap_or_default();
+        let chains = executor.map(|it| it.node().nodes()).unwrap_or_default();
         let listed = call.service.doors().others;
         let own_id = chains.keys().copied().find(|id| listed.iter().all(|it| it.0 != *id));
+        let mut live = all.clone();
         live.retain(|(node, _)| !gone.contains(node));
-        live.extend((!is_cut_off).then(|| (own_id.unwrap_or(0), own.clone())));
+        all.push((own_id.unwrap_or(0), own.clone()));
+        live.extend(all.last().filter(|_| !is_cut_off).cloned());
         let shards = match executor.and_then(Executor::slot_ranges) {
-            Some(ranges) => {
-                chains.retain(|node, _| live.iter().any(|it| it.0 == *node));
-                by_chain(&ranges, &chains, &live.into_iter().collect())
-            }
+            Some(ranges) => by_chain(&ranges, &chains, [live, all].map(BTreeMap::from_iter)),
             None => vec![single(live)],
         };
         let epoch = executor.map_or(0, |it| it.events().maps.number());
@@ -240,17 +239,24 @@ fn single(live: Vec<(u32, Address)>) -> Shard {
     Shard { slots: vec![(0, SLOT_COUNT - 1)], nodes }
 }
 
-/// Makes a shard of each chain with live nodes. Libraries refuse a cluster with unserved slots, so
-/// those of another chain go to the first shard, whose nodes answer with errors for them.
+/// Makes a shard of each chain, from its `live` nodes. A chain that has none keeps its slots at its
+/// dead ones, since a library that was told otherwise would never ask that chain again. Libraries
+/// refuse a cluster with unserved slots, so those of an unknown chain go to the first shard.
 fn by_chain(
     ranges: &[(u16, u16, u32)],
     chains: &BTreeMap<u32, usize>,
-    addresses: &BTreeMap<u32, Address>,
+    [live, all]: [BTreeMap<u32, Address>; 2],
 ) -> Vec<Shard> {
     let mut shards = BTreeMap::new();
-    for (node, chain) in chains {
-        let shard = shards.entry(*chain).or_insert(Shard { slots: Vec::new(), nodes: Vec::new() });
-        shard.nodes.extend(addresses.get(node).cloned());
+    for &chain in chains.values() {
+        let among = |addresses: &BTreeMap<u32, Address>| {
+            let own = addresses.iter().filter(|(node, _)| chains.get(node) == Some(&chain));
+            Some(Vec::from_iter(own.map(|(_, it)| it.clone()))).filter(|nodes| !nodes.is_empty())
+        };
+        let has_slots = ranges.iter().any(|range| range.2 as usize == chain);
+        if let Some(nodes) = among(&live).or_else(|| among(&all).filter(|_| has_slots)) {
+            shards.insert(chain, Shard { slots: Vec::new(), nodes });
+        }
     }
     for &(first, last, chain) in ranges {
         let chain = Some(chain as usize).filter(|chain| shards.contains_key(chain));
@@ -305,10 +311,11 @@ mod tests {
     }
 
     #[test]
-    fn each_slot_has_a_live_master_even_if_its_chain_has_none() {
-        let chains = BTreeMap::from([(2, 0), (3, 0), (4, 1)]);
+    fn a_chain_without_live_nodes_keeps_its_slots_and_an_unknown_one_does_not() {
+        let chains = BTreeMap::from([(1, 0), (2, 0), (3, 0), (4, 1)]);
         let ranges = [(0, 9, 1), (10, 10, 2), (11, 16383, 0)];
-        let shards = by_chain(&ranges, &chains, &live(&[2, 3, 4]).into_iter().collect());
+        let addresses = [live(&[2, 3]), live(&[1, 2, 3, 4])].map(BTreeMap::from_iter);
+        let shards = by_chain(&ranges, &chains, addresses);
         let nodes = Nodes { own: address("10.0.0.3:6379"), shards, epoch: 7, has_failed: false };
         let lines = nodes.lines().replace(&id(&address("10.0.0.2:6379")), "TWO");
         let lines = Vec::from_iter(lines.lines().map(|line| line.split_once(' ').unwrap().1));

@@ -13,7 +13,7 @@ pub(super) const DBSIZE: Command = Command {
     summary: "Returns the number of keys. With one chain the count is linearizable; with several \
         it is the sum of their counts; on a ring it takes a walk through all keys.",
     run: |call| {
-        let (db, scope) = (call.settings.db, call.scope());
+        let (db, scope) = (call.settings.db, call.scope()?);
         if call.shared.mode.chains().is_some_and(|executor| executor.has_one_chain()) {
             let reads = Some(call.settings.reads);
             return Ok(Action::Run(

@@ -69,7 +69,7 @@ fn change_functions(call: &mut Call<'_>) -> CommandResult {
     check_limits(call, executor, spec)?;
     check_size(executor, call.words.iter().map(|word| word.len()).sum())?;
     let item = encoded(|run| run.command(0, call.words, false, 0));
-    function::change_everywhere(call, call.scope(), item)
+    function::change_everywhere(call, call.scope()?, item)
 }
 
 fn pick_key(call: &mut Call<'_>) -> CommandResult {

@@ -85,7 +85,7 @@ fn start(call: &Call<'_>, db: Option<u8>) -> CommandResult {
     if !is_flush_mode(&call.words[1..]) {
         return Err(SYNTAX);
     }
-    let scope = call.scope();
+    let scope = call.scope()?;
     Action::exclusive(move |service, shared| async move {
         match &shared.mode {
             Mode::Chains(executor) => flush_chains(executor, scope, db).await,

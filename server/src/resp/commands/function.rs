@@ -18,13 +18,13 @@ pub(super) fn change_everywhere(call: &Call<'_>, scope: Scope, item: Vec<u8>) ->
 
 async fn change(executor: &Executor, scope: Scope, item: &[u8]) -> Reply {
     let (mut map, mut is_first, mut last) = (executor.map(), true, IN_PART);
-    let mut chains = scope.chains(&map, None);
+    let mut chains = scope.chains_with_functions(&map);
     while let Some(chain) = chains.pop() {
         let answers = match executor.ask_by(&map, chain, RunOptions::default(), item).await {
             Ok(answers) => answers,
             Err(Miss::Moved) => {
                 map = executor.map();
-                chains = scope.chains(&map, None);
+                chains = scope.chains_with_functions(&map);
                 continue;
             }
             Err(Miss::Failed(failure)) if is_first => return failed(failure, true),

@@ -3,6 +3,7 @@
 use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags, HELP, LOCAL};
 use crate::resp::executor::Executor;
 use crate::resp::item::{TOO_LARGE, failed};
+use crate::resp::scope::Scope;
 use crate::resp::syntax::{Argument, Kind, PATTERN};
 use crate::resp::topic::Topic;
 use crate::resp::users::Rights;
@@ -65,6 +66,11 @@ const NUMPAT: Command = Command {
     arity: 2,
     summary: "Returns the number of patterns that have subscribers.",
     run: |call| {
+        if is_local(call) {
+            return Ok(Action::Reply(Reply::count(
+                call.executor()?.events().subscribers.patterns_here(),
+            )));
+        }
         describe(call, |executor| {
             Reply::count(executor.events().subscribers.names(Topic::Pattern).len())
         })
@@ -74,6 +80,11 @@ const NUMPAT: Command = Command {
 
 /// Maximum total size of the channel names in one subscriber-count query to the other nodes.
 const ASKED_BYTES: usize = 1 << 20;
+
+/// Tells whether counts are of this node alone. In cluster mode, libraries add up those of all.
+fn is_local(call: &Call<'_>) -> bool {
+    !call.settings.covers_all_chains && Scope::usual(&call.shared.mode) != Scope::Cluster
+}
 
 /// Replies once this node has the other nodes' changes. `EXEC` cannot wait for them.
 fn describe(
@@ -108,6 +119,10 @@ fn channels(call: &Call<'_>, topic: Topic) -> CommandResult {
 fn counts(call: &Call<'_>, topic: Topic) -> CommandResult {
     let executor = call.executor()?.clone();
     let names: Vec<_> = call.words[2..].iter().map(|name| name.to_vec()).collect();
+    if is_local(call) {
+        let count = |name: &Vec<u8>| executor.events().subscribers.count_here(topic, name) as u64;
+        return Ok(Action::Reply(pairs(names.iter().map(count).collect(), names)));
+    }
     if !executor.needs_census() || names.is_empty() || call.settings.transaction.is_running {
         return describe(call, move |executor| {
             let count = |name: &Vec<u8>| executor.events().subscribers.count(topic, name) as u64;

@@ -22,7 +22,7 @@ const HEAD_START: Duration = Duration::from_millis(100);
 pub(super) fn of_any_chain(call: &mut Call<'_>) -> CommandResult {
     let (executor, user) = (call.executor()?.clone(), call.client.user());
     let reads = Some(call.settings.reads);
-    let (db, scope) = (call.settings.db, call.scope());
+    let (db, scope) = (call.settings.db, call.scope()?);
     let item = encoded(|run| run.command(db, call.words, false, 0));
     Action::exclusive(move |_, shared| async move {
         let options = RunOptions { reads, user: user.as_deref(), ..RunOptions::default() };

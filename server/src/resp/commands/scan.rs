@@ -73,7 +73,7 @@ impl KeyFilter {
     pub(super) fn of(call: &Call<'_>, text: Option<&[u8]>) -> Result<Self, Reply> {
         let pattern = text.map(words::pattern).transpose()?;
         let text = text.unwrap_or_default().to_vec();
-        let (db, scope, user) = (call.settings.db, call.scope(), call.client.user());
+        let (db, scope, user) = (call.settings.db, call.scope()?, call.client.user());
         Ok(KeyFilter { db, scope, pattern, text, user })
     }
 

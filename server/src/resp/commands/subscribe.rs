@@ -233,6 +233,9 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
     let mut confirmations = Vec::new();
     for name in names {
         if let Some(listener) = call.settings.subscriptions.listener() {
+            if call.settings.covers_all_chains {
+                listener.cover_all_chains();
+            }
             listener.add(topic, name, from);
         }
         call.settings.subscriptions.add(topic, name);

@@ -15,8 +15,8 @@ use tokio::time::sleep;
 /// A command that a chain has answered with *moved*.
 pub(super) struct Refusal {
     slot: u64,
-    /// When that first happened.
-    since: Instant,
+    /// When that first happened; `None` once a chain has taken it.
+    since: Option<Instant>,
     wait: Wait,
 }
 
@@ -52,11 +52,22 @@ impl Connection {
             Some(refusal) if refusal.wait == Wait::Over => refusal.wait = Wait::Due,
             Some(_) => {}
             None => {
-                let refusal = Refusal { slot: first.slot, since: Instant::now(), wait: Wait::Due };
+                let refusal = Refusal { slot: first.slot, since: None, wait: Wait::Due };
                 self.refusal = Some(refusal.into());
             }
         }
+        self.refusal.iter_mut().for_each(|it| _ = it.since.get_or_insert_with(Instant::now));
         self.interrupt_blocking();
+    }
+
+    /// Ends the deadline of a refused command that now blocks in its chain. A later move may refuse
+    /// it again.
+    pub(super) fn end_refusal(&mut self, chain: usize) {
+        if let Some((refusal, first)) = self.refusal.as_mut().zip(self.runs.first(chain))
+            && refusal.slot == first.slot
+        {
+            refusal.since = None;
+        }
     }
 
     pub(super) fn end_pause(&mut self) {
@@ -88,7 +99,7 @@ impl Connection {
         };
         self.runs.release_rooms();
         commands.into_iter().for_each(|command| self.requeue(command));
-        if is_same && since.elapsed() > self.service.deadline() {
+        if let Some(since) = since.filter(|it| is_same && it.elapsed() > self.service.deadline()) {
             let is_late = |chain: &usize| self.runs.first(*chain).is_some_and(|it| it.slot == slot);
             for chain in Vec::from_iter((0..self.runs.queues.len()).filter(is_late)) {
                 self.refuse_unsent(chain);

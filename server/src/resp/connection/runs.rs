@@ -387,7 +387,10 @@ impl Connection {
             // A blocking command that keeps waiting counts as blocked, regardless of the replica's
             // answer.
             let kind = match &answer {
-                _ if self.goes_on_waiting(number, &answer) => queue::Answer::Blocked,
+                _ if self.goes_on_waiting(number, &answer) => {
+                    self.end_refusal(number);
+                    queue::Answer::Blocked
+                }
                 Answer::Reply(_) | Answer::Watched(_) | Answer::Blocked(_) => queue::Answer::Reply,
                 Answer::NeedsWrite => queue::Answer::NeedsWrite,
                 _ => queue::Answer::TooLarge,

@@ -18,7 +18,7 @@ use chainring_commands::{Message, MessageKind, Reply};
 use chainring_model::front::delivery::{Barrier, Delivery, Member};
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use tokio::sync::{Notify, oneshot};
 
@@ -61,6 +61,8 @@ struct Mailbox {
     /// The queued messages, encoded in RESP2, and their total size in bytes.
     mail: Mutex<(VecDeque<Reply>, usize)>,
     has_mail: Notify,
+    /// Whether it gets the keyspace notifications of other chains in cluster mode too.
+    covers_all_chains: AtomicBool,
 }
 
 /// A connection's handle for receiving published messages. Dropping it unregisters the mailbox.
@@ -76,7 +78,8 @@ impl Subscribers {
     pub fn listen(&self, client: &Arc<Client>) -> Listener {
         client.listens.store(true, Relaxed);
         let (client, mail) = (Arc::clone(client), Mutex::default());
-        let mailbox = Arc::new(Mailbox { client, mail, has_mail: Notify::new() });
+        let (has_mail, covers_all_chains) = Default::default();
+        let mailbox = Arc::new(Mailbox { client, mail, has_mail, covers_all_chains });
         lock(&self.state).mailboxes.insert(mailbox.client.number, Arc::clone(&mailbox));
         Listener { all: self.clone(), mailbox, marked: AtomicUsize::new(0) }
     }
@@ -92,13 +95,18 @@ impl Subscribers {
             state.close_all(&self.updates);
         }
         state.barriers.clear();
-        messages.for_each(|message| state.deliver(message));
+        messages.for_each(|message| state.deliver(message, false));
     }
 
-    /// Delivers messages of another chain.
-    pub fn relay<'a>(&self, messages: impl Iterator<Item = Message<'a>>) {
+    /// Delivers messages of another chain. In cluster mode, libraries subscribe to keyspace
+    /// notifications at each shard, so those are withheld.
+    pub fn relay<'a>(&self, messages: impl Iterator<Item = Message<'a>>, is_cluster_mode: bool) {
         let state = lock(&self.state);
-        messages.for_each(|message| state.deliver(message));
+        for message in messages {
+            let prefixes: [&[u8]; 2] = [b"__keyspace@", b"__keyevent@"];
+            let is_notification = prefixes.iter().any(|it| message.channel.starts_with(it));
+            state.deliver(message, is_cluster_mode && is_notification);
+        }
     }
 
     pub fn close_all(&self) {
@@ -161,6 +169,11 @@ impl Subscribers {
             .sum::<usize>()
     }
 
+    /// Counts the patterns that have a subscriber at this node.
+    pub fn patterns_here(&self) -> usize {
+        lock(&self.state).here.of(Topic::Pattern).len()
+    }
+
     /// Returns the channels or patterns that have a subscriber at any node.
     pub fn names(&self, topic: Topic) -> BTreeSet<Vec<u8>> {
         let state = lock(&self.state);
@@ -205,7 +218,7 @@ fn change(topic: Topic, name: &[u8], count: usize) -> Change {
 }
 
 impl State {
-    fn deliver(&self, Message { kind, channel, payload }: Message<'_>) {
+    fn deliver(&self, Message { kind, channel, payload }: Message<'_>, is_withheld: bool) {
         // Rights are checked for each message: a subscriber can log in as another user.
         let may_get = |client: &Client| {
             client.rights().has(Rights::READ) && client.may_use_channel(channel, Some(payload))
@@ -226,7 +239,8 @@ impl State {
             let mail = Reply::encoded(&mail);
             for (mailbox, start) in group.values() {
                 let reaches = |start: &Start| self.delivery.reaches(*lock(start));
-                if start.as_ref().is_none_or(reaches) && may_get(&mailbox.client) {
+                let is_wanted = !is_withheld || mailbox.covers_all_chains.load(Relaxed);
+                if is_wanted && start.as_ref().is_none_or(reaches) && may_get(&mailbox.client) {
                     mailbox.put(&mail);
                 }
             }
@@ -270,6 +284,11 @@ impl Listener {
         let entry = group.entry(self.mailbox.client.number);
         entry.or_insert_with(|| (Arc::clone(&self.mailbox), start.cloned()));
         self.all.updates.send(None, &change(topic, name, group.len()));
+    }
+
+    /// Asks for the keyspace notifications of all chains, even in cluster mode.
+    pub fn cover_all_chains(&self) {
+        self.mailbox.covers_all_chains.store(true, Relaxed);
     }
 
     /// Removes a subscription.

@@ -116,7 +116,8 @@ impl Executor {
         stream.extend_from_slice(page);
         let mut rest = &stream[..];
         let messages = std::iter::from_fn(|| take_message(&mut rest));
-        self.events().subscribers.relay(messages.filter_map(Message::decode));
+        let is_cluster_mode = self.slot_ranges().is_some();
+        self.events().subscribers.relay(messages.filter_map(Message::decode), is_cluster_mode);
         if rest.len() < stream.len() {
             *stream = rest.to_vec();
         }
