@@ -6,7 +6,9 @@ use crate::any_node::{ask, subscriber, with_long_deadline};
 use crate::batches::client::Client;
 use crate::harness::{Cluster, Protocol, Stop, answer, eventually, run, start_cluster};
 use chainring_commands::move_state::{ChainsStatus, Role};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
 
 /// Starts one chain of so many nodes, and adds another.
 pub fn grown(nodes: usize) -> Cluster {
@@ -273,4 +275,75 @@ fn a_node_that_has_missed_a_new_chain_gives_no_count_and_asks_for_a_restart() {
         assert_eq!(ask(&cluster, 2, "GET a:1; DBSIZE"), "1; 10");
         eventually("they return", || cluster.operate("chains move --to 1 --all --force").is_ok());
     }
+}
+
+#[test]
+fn a_blocked_client_outlasts_moves_that_are_more_than_a_deadline_apart() {
+    const DEADLINE: Duration = Duration::from_secs(4);
+    let mut cluster = grown(1);
+    let deadline = format!("deadline = {}", DEADLINE.as_millis());
+    cluster.restart_with(0, |text| text.replace("deadline = 60000", &deadline));
+    cluster.until_healthy();
+    let mut popper = Client::of(&cluster, 0);
+    popper.send("BLPOP b:jobs 0");
+    eventually("it blocks", || Client::of(&cluster, 0).info("blocked_clients") == 1);
+    cluster.move_keys(2, "--prefix a:");
+    std::thread::sleep(DEADLINE + DEADLINE / 4);
+    cluster.move_keys(2, "--prefix b:");
+    ask(&cluster, 1, "RPUSH b:jobs job");
+    popper.hears("[b:jobs job]");
+}
+
+#[test]
+fn a_script_without_keys_that_would_go_to_a_third_chain_stops_a_move() {
+    let cluster = with_long_deadline(Protocol::Chain, &["--nodes", "3", "--chains", "3"]);
+    cluster.until_newest_level();
+    cluster.move_keys(2, "--db 1");
+    std::thread::scope(|scope| {
+        let line = "chains move --to 3 --db 1 --prefix a: --check --watch 2";
+        let moving = scope.spawn(|| cluster.operate(line));
+        eventually("it ends", || {
+            ask(&cluster, 1, "SELECT 1; EVAL redis.call('INCR','b') 0");
+            moving.is_finished()
+        });
+        assert!(moving.join().unwrap().unwrap_err().contains("names no key"));
+    });
+}
+
+#[test]
+fn commands_with_a_file_that_lacks_a_chain_change_and_save_nothing() {
+    let mut cluster = with_long_deadline(Protocol::Chain, &["--nodes", "1"]);
+    cluster.until_newest_level();
+    let elsewhere = tempfile::tempdir().unwrap();
+    let [one, two, backup] = ["one", "two", "backup"].map(|name| elsewhere.path().join(name));
+    std::fs::copy(cluster.file(), &one).unwrap();
+    grow(&mut cluster, 1);
+    std::fs::copy(cluster.file(), &two).unwrap();
+    cluster.move_keys(2, "--prefix a:");
+    let refusal = |words: &[&str], file: &Path| {
+        let out = run(&[words, &["--config", file.to_str().unwrap()]].concat());
+        assert!(!out.status.success());
+        String::from_utf8(out.stderr).unwrap()
+    };
+    let said = refusal(&["backup", backup.to_str().unwrap()], &one);
+    assert!(said.contains("chain 2 has keys") && !backup.exists(), "{said}");
+    // Without the key, the command cannot know whether the chain is still the last one.
+    assert!(refusal(&["chains", "remove", "2"], &two).contains("cluster.key"));
+    assert!(cluster.operate("chains --key a:1").unwrap().starts_with("chain 2,"));
+}
+
+#[test]
+fn a_chain_is_recovered_from_an_old_view_while_others_know_more_or_are_down() {
+    let mut cluster = Cluster::made(&["--nodes", "9", "--chains", "3"]);
+    cluster.until_healthy();
+    let key = crate::any_node::key_of_chain(0, 3);
+    ask(&cluster, 0, &format!("SET {key} old"));
+    cluster.kill(2);
+    ask(&cluster, 3, &format!("SET {key} new"));
+    [0, 1, 6, 7, 8].into_iter().for_each(|node| cluster.kill(node));
+    cluster.restart(2);
+    eventually("the first chain is recovered", || {
+        cluster.operate("recover --yes").unwrap_err().contains("not all chains are recovered")
+    });
+    assert_eq!(ask(&cluster, 2, &format!("GET {key}")), "old");
 }

@@ -241,7 +241,9 @@ fn run_all(context: &mut Context, import: &mut ImportState, mut rest: &[&[u8]]) 
             continue;
         }
         let start = || Vec::from_iter(command.iter().take(2).map(|word| shown(word))).join(" ");
-        match undoing(context, |context| run(context, import, db, command)) {
+        let result = undoing(context, |context| run(context, import, db, command));
+        match result.map_err(|it| if matches!(it, Error::Foreign) { Error::CROSS_SLOT } else { it })
+        {
             Ok(_) | Err(Error::Reply(_)) if context.has_conflict => {
                 let why = Failure::Conflict.reason();
                 return Err(Error::new(format!("CONFLICT {why} ({})", start().escape_debug())));

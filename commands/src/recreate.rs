@@ -8,6 +8,7 @@ use crate::functions::Library;
 use crate::layout::{Kind, PLAIN_KEY_BYTES};
 use crate::level::Level;
 use crate::limits::Limits;
+use crate::move_state::{Ownership, Role};
 use crate::reply::{self, Reply, format_double};
 use crate::rows::{Bytes, Rows, Table};
 use crate::run::Header;
@@ -43,6 +44,12 @@ pub fn recreate(
 ) -> io::Result<()> {
     unbounded(rows, None, |context| {
         context.load_ownership();
+        // Until the target has taken the keys of a sealed move, no chain owns them.
+        if let Some(Ownership { role: Role::Sealed(_, before), map, .. }) =
+            context.ownership.as_deref_mut()
+        {
+            map.clone_from(before);
+        }
         // The functions of a chain without keys are not kept up to date.
         let is_active =
             context.ownership.as_ref().is_none_or(|it| it.map.active().contains(&it.chain));

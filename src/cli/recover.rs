@@ -29,13 +29,25 @@ pub struct RecoverArgs {
 /// How long each of the two steps may take.
 const PATIENCE: Duration = Duration::from_secs(60);
 
+/// The warning for a chain that continues from older data while another one is down.
+pub const OLD_PLACEMENT: &str = "Another chain does not answer. Start it first if you can: until \
+    then, keys that have moved to it since this data are served here, and writes to them are LOST.";
+
 /// Recovers each chain, or the ring, that has no majority of its coordinators.
 pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     let cluster = args.cluster.read()?;
     let chains = cluster.chains().filter(|chain| cluster.has_coordinators(*chain));
-    let mut groups: Vec<_> =
-        chains.map(|chain| Group::look(&cluster, chain)).collect::<Result<_, _>>()?;
+    let (mut groups, mut silent) = (Vec::new(), Vec::new());
+    for chain in chains {
+        match Group::look(&cluster, chain) {
+            Ok(group) => groups.push(group),
+            Err(why) => silent.push(why),
+        }
+    }
     groups.retain(|group| !group.has_majority() || is_half_recovered(group));
+    if let Some(why) = silent.first().filter(|_| groups.is_empty()) {
+        return Err(why.clone());
+    }
     if groups.is_empty() {
         return Err(format!(
             "nothing to recover: a majority of the coordinators answers. For lost nodes, use `{me} \
@@ -56,6 +68,9 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     }
     say!("If a lost node still has its disk, start it instead: this command bypasses consensus.");
     say!("{}", risk(cluster.protocol));
+    if !silent.is_empty() {
+        say!("{OLD_PLACEMENT}");
+    }
     say!(
         "The lost nodes must stay off: together they could serve clients as a second cluster, \
          whose writes would be LOST."
@@ -86,7 +101,10 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
             me = me()
         );
     }
-    Ok(ExitCode::SUCCESS)
+    match silent.first() {
+        Some(why) => Err(format!("not all chains are recovered, because {why}")),
+        None => Ok(ExitCode::SUCCESS),
+    }
 }
 
 /// Returns whether an interrupted run may have imposed the coordinators: the epoch has jumped, they

@@ -39,7 +39,9 @@ fn judge(context: &mut Context, run: &Run, item: &Item) -> Result<()> {
         Need::Channel => {}
     });
     if let Some(db) = script.filter(|_| !has_keys) {
-        let goes_along = plan.after.sole_owner(db).unwrap_or(0) == plan.target;
+        let chain = plan.after.sole_owner(db).unwrap_or(0);
+        // In a third chain it is apart from whatever it has used.
+        let goes_along = chain == plan.target || chain != plan.source && used[0].is_some();
         used[usize::from(goes_along)].get_or_insert(Used::NoKeys);
     }
     if let [Some(stays), Some(moves)] = used.map(|it| it.map(describe)) {

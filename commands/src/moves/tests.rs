@@ -372,3 +372,19 @@ fn first_has_finished(rows: &crate::MemoryRows) -> bool {
     let ownership = row.and_then(|row| crate::move_state::Ownership::decode(&row.value));
     ownership.is_some_and(|it| it.has_left(1))
 }
+
+#[test]
+fn the_keys_of_a_sealed_move_are_exported_from_its_source() {
+    let mut cluster = Cluster::new(Level::NEWEST);
+    cluster.run(0, "MSET a:1 x b:1 y");
+    cluster.order(prefix("a:"), 0, Mode::Force);
+    cluster.step_until(|[source, _]| matches!(source.ownership.role, Role::Sealed(..)));
+    let mut keys = Vec::new();
+    let add = |_, key: &[u8], _: &[&[u8]]| {
+        keys.push(key.to_vec());
+        Ok(())
+    };
+    recreate(&cluster.chains[0].rows, add).unwrap();
+    keys.sort();
+    assert_eq!(keys, [b"a:1", b"b:1"]);
+}

@@ -5,10 +5,11 @@ use crate::cli::common::Where;
 use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::members::{Change, spread};
 use crate::cli::common::moves::{Move, settle};
-use chainring::config::Cluster;
+use chainring::config::{Cluster, KEY_FILE};
 use chainring_commands::move_state::{ChainsStatus, Mode, Status};
 use chainring_commands::shard_map::Selection;
 use clap::Args;
+use std::path::Path;
 use std::time::Duration;
 
 /// Which chain is removed.
@@ -31,8 +32,7 @@ const DRAINING: Duration = Duration::from_secs(3);
 /// Empties the chain, closes it, and forgets its nodes.
 pub fn run(args: &RemoveArgs) -> Result<(), String> {
     let (file, RemoveArgs { chain, to, .. }) = (&args.cluster.file(), args);
-    let change = Change::begin(file)?;
-    let (cluster, text) = (&change.cluster, Cluster::remove_chain(&change.text, *chain)?);
+    let cluster = &begin(file, *chain)?.0.cluster.clone();
     if to == chain {
         return Err("--to has to name another chain".to_string());
     }
@@ -45,16 +45,34 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
     }
     if !is_down_and_empty(&status, chain - 1) {
         settle(cluster)?;
+        // A chain or a node may have been added meanwhile, here and at each step below.
+        begin(file, *chain)?;
         let (node, _) = chains::status(cluster).map_err(Refusal::why)?;
         let closed = chains::ask::<()>(cluster, node, command("CLOSECHAIN").arg(chain));
         closed.map_err(|refusal| format!("chain {chain} stays: {}", refusal.why()))?;
         std::thread::sleep(DRAINING);
     }
+    let (change, text) = begin(file, *chain)?;
     let told = change.commit_unchecked(&text)?;
-    let nodes = Vec::from_iter(cluster.nodes_of(*chain).map(|node| node.id.to_string()));
+    let nodes = Vec::from_iter(change.cluster.nodes_of(*chain).map(|node| node.id.to_string()));
     say!("Chain {chain} is removed from {}.\n{}", file.display(), spread(told));
     say!("Its nodes ({}) stop, and their directories can be deleted.", nodes.join(", "));
     Ok(())
+}
+
+/// Asks the running nodes for their members. Returns the cluster file's text without the chain, if
+/// that is still the last one.
+fn begin(file: &Path, chain: u32) -> Result<(Change<'_>, String), String> {
+    let change = Change::begin(file)?;
+    let text = Cluster::remove_chain(&change.text, chain)?;
+    let mut others = change.cluster.nodes.iter().filter(|node| node.chain != chain);
+    if !others.any(|node| change.known.answers(node.id)) {
+        return Err(format!(
+            "chain {chain} stays, because no other chain's node has sent its list of nodes. They \
+             must run, and this needs their {KEY_FILE} and their UDP ports"
+        ));
+    }
+    Ok((change, text))
 }
 
 /// Returns whether the last chain does not answer, and all others agree that it has no keys and is

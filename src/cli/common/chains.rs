@@ -94,6 +94,18 @@ pub fn status(cluster: &Cluster) -> Result<(&NodeConfig, ChainsStatus), Refusal>
     best.ok_or(refusal)
 }
 
+/// Returns an error if a node knows of keys in a chain that the cluster file lacks.
+pub fn check_file(cluster: &Cluster) -> Result<(), String> {
+    let last = status(cluster).ok().and_then(|(_, status)| status.map.active().last().copied());
+    match last.filter(|last| *last as usize >= cluster.chains().count()) {
+        Some(last) => Err(format!(
+            "chain {} has keys, but is not in this cluster file: use the current file",
+            last + 1
+        )),
+        None => Ok(()),
+    }
+}
+
 /// Returns the map of a cluster's keys. If no node tells, that is the one that the file implies.
 pub fn map(cluster: &Cluster, tuning: &Tuning) -> ShardMap {
     let told = (cluster.chains().count() > 1).then(|| status(cluster).ok()).flatten();

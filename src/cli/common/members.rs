@@ -185,9 +185,16 @@ impl<'a> Change<'a> {
         write(self.file, text).map(|()| told)
     }
 
-    /// Commits a text that lacks a chain without keys. Its nodes run, and need no check.
+    /// Commits a text that lacks a chain without keys. Its nodes run, and need no check. They exit
+    /// when they hear of it, so the first of the remaining nodes has to take it before.
     pub fn commit_unchecked(&self, text: &str) -> Result<usize, String> {
-        let told = self.known.relay(&self.members_of(text)?.0);
+        let (newer, members) = (file::parse(text, self.file)?, self.members_of(text)?.0);
+        let mut remaining = self.known.answering.iter().filter(|(id, _)| newer.node(*id).is_ok());
+        if let Some((id, first)) = remaining.next() {
+            let taken = first.relay(&members);
+            taken.map_err(|why| format!("node {id} does not take the change: {why}"))?;
+        }
+        let told = self.known.relay(&members);
         write(self.file, text).map(|()| told)
     }
 

@@ -39,7 +39,14 @@ impl<'a> Group<'a> {
         needs_coordinators(cluster, chain)?;
         match cluster.protocol {
             Protocol::Chain => {
-                let report = Report::of(cluster, &status::ask_each(cluster)?);
+                // Another chain's node may know a view that none of the survivors has.
+                let mut answers = status::ask_each(cluster)?;
+                for (answer, node) in answers.iter_mut().zip(&cluster.nodes) {
+                    if node.chain != chain {
+                        *answer = Err("it is in another chain".to_string());
+                    }
+                }
+                let report = Report::of(cluster, &answers);
                 Self::of_chain(cluster, &report.chains[chain as usize - 1])
             }
             Protocol::Ring => {

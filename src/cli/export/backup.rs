@@ -78,6 +78,7 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
             let (mut connection, index) =
                 begin(&cluster, chain, &nodes).map_err(|why| why + advice)?;
             manifest.chains.push(Moment { chain, index, at: time() });
+            chains::check_file(&cluster).map_err(|why| format!("no backup was written: {why}"))?;
             if map.is_some() && settled(&cluster, &left_out)?.map(|it| it.map) != map {
                 return Err(MOVED.to_string());
             }

@@ -27,8 +27,10 @@ pub fn words(dir: &Path, rescue: &Rescue) -> String {
         );
     }
     if let Some((chain, chains)) = rescue.chain {
+        // A store knows only the chains that the cluster began with.
+        let of = if chain <= chains { format!(" of {chains}") } else { String::new() };
         said += &format!(
-            "\nThese are the keys of chain {chain} of {chains}: the others are on the disks of other nodes."
+            "\nThese are the keys of chain {chain}{of}: the others are on the disks of other nodes."
         );
     }
     said

@@ -36,23 +36,37 @@ fn write(file: &Path, text: &str) -> Result<(), String> {
     config::write(file, text).map_err(|error| format!("cannot write {}: {error}", file.display()))
 }
 
-/// Repeats the moves that have led to `map`, or says why the cluster cannot have that placement.
+/// Repeats the moves that have led to `map`, or says why the cluster cannot have that placement. In
+/// cluster mode only slots can move, so each range goes to its final chain.
 pub fn repeat(cluster: &Cluster, map: &ShardMap) -> Result<(), String> {
     let (count, first) = (cluster.chains().count() as u32, map.base().chains);
     let is_named = |rule: &Rule| rule.to < count && rule.from.is_none_or(|from| from < count);
     if count == 1 || map.rules().is_empty() && first > 1 {
         return Ok(());
     }
-    if first > 1 && first != cluster.first_chains() || !map.rules().iter().all(is_named) {
+    let is_cluster_mode =
+        wait(cluster, |status| status.can_move.then_some(status.is_cluster_mode))?;
+    let rules = if is_cluster_mode {
+        let rule = |(first, last, to)| Rule {
+            keys: Selection { slots: (first, last), ..Selection::ALL },
+            from: None,
+            to,
+        };
+        map.slot_ranges().map(|ranges| Vec::from_iter(ranges.into_iter().map(rule)))
+    } else {
+        let start = (first == 1).then_some(Rule { keys: Selection::ALL, from: None, to: 0 });
+        let rules = start.into_iter().chain(map.rules().iter().cloned());
+        (first == 1 || first == cluster.first_chains()).then(|| rules.collect())
+    };
+    let Some(rules) = rules.filter(|rules| rules.iter().all(is_named)) else {
         say!(
-            "note: this cluster has other chains than that of the backup, and places the keys by \
-             its own rule. Commands on several keys may fail until `chains move` unites them."
+            "note: this cluster has other chains or another mode than that of the backup, and \
+             places the keys by its own rule. Commands on several keys may fail until `chains \
+             move` unites them."
         );
         return Ok(());
-    }
-    wait(cluster, |status| status.can_move.then_some(()))?;
-    let start = (first == 1).then_some(Rule { keys: Selection::ALL, from: None, to: 0 });
-    for Rule { keys, from, to } in start.iter().chain(map.rules()) {
+    };
+    for Rule { keys, from, to } in &rules {
         let (_, status) = chains::status(cluster).map_err(Refusal::why)?;
         let is_source = |chain: &u32| chain != to && from.is_none_or(|from| from == *chain);
         for source in status.map.owners(keys).into_iter().filter(is_source) {

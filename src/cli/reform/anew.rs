@@ -6,8 +6,9 @@
 
 use super::{AGAIN, PATIENCE, ReformArgs, confirmed};
 use crate::cli::common::plural::count;
-use crate::cli::me;
+use crate::cli::recover::OLD_PLACEMENT;
 use crate::cli::status::{self, Chain, NodeOfChain, Role};
+use crate::cli::{leave, me};
 use chainring::config::Cluster;
 use chainring_model::chain::encoding::REBOOTSTRAPPED;
 use std::process::ExitCode;
@@ -48,6 +49,11 @@ pub(super) fn run(args: &ReformArgs, cluster: &Cluster, node: u32) -> Result<Exi
          started"
     );
     say!("again with its disk, do that instead: nothing is lost then.");
+    let report = super::chain::look(&args.cluster, cluster)?;
+    let is_down = |it: &Chain| it.members().all(|member| member.unreachable.is_some());
+    if report.chains.iter().any(|it| it.chain != *chain && is_down(it)) {
+        say!("{OLD_PLACEMENT}");
+    }
     if !args.yes && !confirmed()? {
         return Err("nothing was changed".to_string());
     }
@@ -58,6 +64,8 @@ pub(super) fn run(args: &ReformArgs, cluster: &Cluster, node: u32) -> Result<Exi
         std::thread::sleep(AGAIN);
         let now = look()?;
         if now.allowed == REBOOTSTRAPPED && now.members().any(|member| member.node == Some(node)) {
+            // A node that had left would take no lease.
+            leave::belong(cluster, node, "JOIN")?;
             say!(
                 "re-bootstrapped: chain {chain} is at epoch {} with the data that node {from} had \
                  at index {committed}. Node {lost} was removed: if it comes back, this data \
