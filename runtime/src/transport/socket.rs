@@ -95,13 +95,12 @@ impl Host for SharedSocket {
         self.send_all(bundle);
     }
 
-    fn send_segments(&self, contents: &[u8], size: usize, to: SocketAddr) -> bool {
-        // A socket counts as writable while half of its buffer is free. Urgent packets get the
-        // rest.
+    fn is_writable(&self) -> bool {
         let mut socket = [PollFd::new(&self.socket, PollFlags::OUT)];
-        if poll(&mut socket, Some(&Timespec::default())) == Ok(0) {
-            return false;
-        }
+        poll(&mut socket, Some(&Timespec::default())) != Ok(0)
+    }
+
+    fn send_segments(&self, contents: &[u8], size: usize, to: SocketAddr) -> bool {
         let packets = contents.chunks(size);
         let offload = self.offload.as_ref().filter(|it| it.max_gso_segments() >= packets.len());
         if let Some(offload) = offload.filter(|_| self.lossy.is_none()) {

@@ -32,6 +32,8 @@ pub struct Signals {
     /// The number of acknowledged packets, and of the long ones among them.
     pub acked: AtomicU64,
     pub long_acked: AtomicU64,
+    /// The bytes that are neither acknowledged nor lost.
+    pub in_flight: AtomicU64,
 }
 
 impl ControllerFactory for Signals {
@@ -39,7 +41,7 @@ impl ControllerFactory for Signals {
         let mut config = CubicConfig::default();
         config.initial_window(INITIAL_WINDOW);
         let cubic = Cubic::new(Arc::new(config), now, mtu);
-        Box::new(Congestion { cubic, signals: self, mtu, in_flight: 0, used: now })
+        Box::new(Congestion { cubic, signals: self, mtu, used: now })
     }
 }
 
@@ -48,16 +50,16 @@ struct Congestion {
     cubic: Cubic,
     signals: Arc<Signals>,
     mtu: u16,
-    in_flight: u64,
     /// When much of the window was last in use.
     used: Instant,
 }
 
 impl Controller for Congestion {
     fn on_sent(&mut self, now: Instant, bytes: u64, _: u64) {
-        self.in_flight += bytes;
+        let in_flight = self.signals.in_flight.load(Relaxed) + bytes;
+        self.signals.in_flight.store(in_flight, Relaxed);
         // Pacing spreads a window over a round trip. With room to spare, a burst takes less.
-        if self.in_flight * 4 >= self.cubic.window() {
+        if in_flight * 4 >= self.cubic.window() {
             self.used = now;
         }
     }
@@ -71,7 +73,7 @@ impl Controller for Congestion {
     }
 
     fn on_end_acks(&mut self, _: Instant, in_flight: u64, _: bool, _: Option<u64>) {
-        self.in_flight = in_flight;
+        self.signals.in_flight.store(in_flight, Relaxed);
     }
 
     fn on_congestion_event(&mut self, now: Instant, sent: Instant, persistent: bool, lost: u64) {

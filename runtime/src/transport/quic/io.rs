@@ -17,6 +17,8 @@ pub(in crate::transport) trait Host {
     fn send_packet(&self, bundle: &mut Bundle, packet: &[u8], to: SocketAddr);
     /// Sends a batch.
     fn send_bundle(&self, bundle: &mut Bundle);
+    /// Returns whether half of the send buffer is free.
+    fn is_writable(&self) -> bool;
     /// Sends consecutive datagrams of `size` bytes. Returns `false` if the send buffer is full.
     fn send_segments(&self, packets: &[u8], size: usize, to: SocketAddr) -> bool;
     /// Sends a datagram that may be too long for the path.

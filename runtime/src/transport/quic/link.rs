@@ -365,7 +365,8 @@ impl Link {
             queue.write(&mut self.connection, index == Stream::Urgent as usize);
         }
         let to = self.connection.remote_address();
-        self.unsent.take_if(|(packets, size)| io.host.send_segments(packets, *size, to));
+        let signals = &self.signals;
+        self.unsent.take_if(|(packets, size)| send_burst(io.host, signals, packets, *size, to));
         for _ in 0..std::mem::take(&mut self.pings) {
             self.connection.ping();
             self.send_exempt(io);
@@ -499,12 +500,21 @@ impl Link {
         }
         host.send_bundle(&mut buffers.bundle);
         match transmit.segment_size {
-            Some(size) if host.send_segments(packets, size, to) => {}
+            Some(size) if send_burst(*host, &self.signals, packets, size, to) => {}
             Some(size) => self.unsent = Some((packets.clone(), size)),
             None => host.send_probe(packets, to),
         }
         true
     }
+}
+
+/// Sends packets of `size` bytes, unless they have to wait for space in the send buffer. Half of
+/// that is left to urgent packets. Other peers' packets may fill the rest for seconds, so a link
+/// with little else in flight does not wait.
+fn send_burst(host: &dyn Host, signals: &Signals, all: &[u8], size: usize, to: SocketAddr) -> bool {
+    let little = all.len() + ACK_EVERY as usize * size;
+    let may_send = signals.in_flight.load(Relaxed) <= little as u64 || host.is_writable();
+    may_send && host.send_segments(all, size, to)
 }
 
 /// Returns the number of frames that may be alone in a packet, and of those with messages.

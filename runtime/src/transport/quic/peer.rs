@@ -1,7 +1,7 @@
 //! When to open a connection to a peer, and which one to use.
 //!
-//! Both sides dial while they have no connection. They do so at a fixed interval, since backoff
-//! would delay healing. So several connections may arise, and another does when the cluster key
+//! Both sides dial while they have no connection. They hardly back off, since that would
+//! delay healing. So several connections may arise, and another does when the cluster key
 //! changes. Both sides send on the one with the highest [rank](Link::rank). The others deliver what
 //! they have, and then time out.
 
@@ -17,6 +17,10 @@ use super::tls::{Credentials, Identity};
 /// Interval between attempts to connect; the longer one holds while messages get through anyway.
 const DIAL_INTERVAL: Duration = Duration::from_millis(200);
 const SLOW_DIAL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a silent peer is dialed at the short interval. Once Linux has forgotten the hardware
+/// address of a dead machine, each packet to it takes up the socket's send buffer for seconds.
+const EAGER: Duration = Duration::from_secs(5);
 
 /// How long a peer must answer the earlier transport, and not QUIC, before messages take that one.
 const FALLBACK_DELAY: Duration = Duration::from_secs(1);
@@ -39,6 +43,8 @@ pub(super) struct Peer {
     pub falls_back: bool,
     /// Since when only the earlier transport has been answered.
     refused_since: Option<Instant>,
+    /// When it last had a connection, or answered the earlier transport.
+    heard: Instant,
     /// The boot id from the latest handshake.
     boot_id: Option<u128>,
     /// The highest generation so far.
@@ -51,7 +57,16 @@ impl Peer {
     pub fn new(now: Instant) -> Self {
         let (links, falls_back, refused_since, boot_id, generation, has_warned) =
             Default::default();
-        Peer { links, falls_back, refused_since, boot_id, generation, has_warned, next_dial: now }
+        Peer {
+            links,
+            falls_back,
+            refused_since,
+            boot_id,
+            generation,
+            has_warned,
+            heard: now,
+            next_dial: now,
+        }
     }
 
     /// Returns the connection on which to send.
@@ -109,6 +124,9 @@ impl Peer {
         for link in &mut self.links {
             link.maintain(current == Some(link.handle), host, now);
         }
+        if current.is_some() || host.has_session(address) {
+            self.heard = now;
+        }
         if current.is_some() || !host.has_session(address) {
             self.refused_since = None;
         } else if now >= *self.refused_since.get_or_insert(now) + FALLBACK_DELAY
@@ -131,8 +149,8 @@ impl Peer {
         if wanted == 0 || now < self.next_dial {
             return 0;
         }
-        let is_cut_off = self.route() == Route::Connecting;
-        self.next_dial = now + if is_cut_off { DIAL_INTERVAL } else { SLOW_DIAL_INTERVAL };
+        let is_eager = self.route() == Route::Connecting && now < self.heard + EAGER;
+        self.next_dial = now + if is_eager { DIAL_INTERVAL } else { SLOW_DIAL_INTERVAL };
         wanted
     }
 

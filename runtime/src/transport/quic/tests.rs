@@ -16,6 +16,7 @@ const MS: Duration = Duration::from_millis(1);
 struct Socket {
     sent: RefCell<Vec<Vec<u8>>>,
     has_session: Cell<bool>,
+    is_half_full: Cell<bool>,
     counters: AtomicCounters,
     transfers: Transfers,
 }
@@ -25,6 +26,9 @@ impl Host for Socket {
         self.send_probe(packet, to);
     }
     fn send_bundle(&self, _: &mut Bundle) {}
+    fn is_writable(&self) -> bool {
+        !self.is_half_full.get()
+    }
     fn send_segments(&self, packets: &[u8], size: usize, to: SocketAddr) -> bool {
         packets.chunks(size).for_each(|packet| self.send_probe(packet, to));
         true
@@ -94,8 +98,9 @@ impl Node {
             TransportConfig { keys: keys(&[key]), cluster, kept: 8 << 20, ..Default::default() };
         let book = (0..3).map(|id| (Id::from(id), address(id))).collect();
         let mut quic = Quic::new(&config, fastrand::u128(..), book).unwrap();
-        let (sent, has_session, counters) = Default::default();
-        let socket = Socket { sent, has_session, counters, transfers: Transfers::new(MS, 0) };
+        let (sent, has_session, is_half_full, counters) = Default::default();
+        let socket =
+            Socket { sent, has_session, is_half_full, counters, transfers: Transfers::new(MS, 0) };
         quic.set_peers(&[address(1 - id)], id.into(), &socket, now);
         quic.start_dialing(&socket);
         Node { quic, socket, inbox: Vec::new(), arriving: VecDeque::new(), free_at: now }
@@ -214,6 +219,30 @@ fn both_sides_dial_and_keep_the_same_one_connection() {
         let stats = pair.nodes[id].quic.stats(address(1 - id), pair.now).unwrap();
         assert!((30..40).contains(&stats.round_trip.as_millis()), "{stats:?}");
     }
+}
+
+#[test]
+fn a_peer_that_has_long_been_silent_is_sent_little_and_is_found_again() {
+    let mut pair = Pair { loss: 1.0, ..Pair::connected() };
+    pair.run(20_000);
+    pair.offered = 0;
+    pair.run(3000);
+    assert!((1..=2 * 3 * 1500).contains(&pair.offered), "{}", pair.offered);
+    pair.loss = 0.0;
+    pair.run(1200);
+    assert_eq!(pair.routes(), [Route::Quic; 2]);
+}
+
+#[test]
+fn a_send_buffer_that_others_keep_half_full_slows_a_link_and_does_not_stop_it() {
+    let time = |is_half_full| {
+        let mut pair = Pair::connected();
+        pair.nodes[0].socket.is_half_full.set(is_half_full);
+        pair.send(0, Stream::Long, &[(1, 500_000)]);
+        pair.until((1, 500_000), |_| ())
+    };
+    let (usual, slowed) = (time(false), time(true));
+    assert!((usual + 1..5 * usual).contains(&slowed), "{usual} {slowed}");
 }
 
 #[test]
