@@ -10,7 +10,7 @@ use crate::node::session::client::GatewayClient;
 use chainring_commands::{Header, RunWriter};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Batch, Key, Op, Outcome, Refusal, Value};
-use futures_util::stream::{self, StreamExt};
+use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,23 +25,50 @@ const CONCURRENCY: usize = 32;
 pub(super) async fn run_background(node: Arc<Context<RingProtocol>>) {
     let replica = node.registry.with_role(Role::Replica).next();
     let (Some(replica), Some(client)) = (replica, node.clients.first()) else { return };
+    let mut width = Width::new(node.members.memory.window_bytes());
     loop {
-        let keys = replica.status().rewrites.take();
+        let mut keys = replica.status().rewrites.take().into_iter().peekable();
         tokio::time::sleep(PAUSE).await;
-        stream::iter(keys).for_each_concurrent(CONCURRENCY, |key| rewrite(client, key)).await;
+        while keys.peek().is_some() {
+            let some = keys.by_ref().take(width.keys()).map(|key| rewrite(client, key));
+            width.learn(join_all(some).await.into_iter().flatten().max());
+        }
+    }
+}
+
+/// How many keys are rewritten at once. A value's size is unknown until it has been read, so this
+/// follows the largest recent one.
+struct Width {
+    bytes: usize,
+    largest: usize,
+}
+
+impl Width {
+    fn new(bytes: usize) -> Self {
+        Width { bytes, largest: bytes }
+    }
+
+    fn keys(&self) -> usize {
+        (self.bytes / self.largest.max(1)).clamp(1, CONCURRENCY)
+    }
+
+    /// Takes the largest size among the last keys, if any could be read.
+    fn learn(&mut self, largest: Option<usize>) {
+        self.largest = largest.map_or(self.largest, |it| it.max(self.largest / 2));
     }
 }
 
 /// Rewrites a key with its current value by compare-and-swap, so that a concurrent write is never
-/// overwritten.
-async fn rewrite(client: &GatewayClient<RingProtocol>, key: Key) {
+/// overwritten. Returns the value's size if it was read.
+async fn rewrite(client: &GatewayClient<RingProtocol>, key: Key) -> Option<usize> {
     let value = match client.call(key.clone(), Op::Get, Reads::Any).await {
         Outcome::Value(value) => value,
         Outcome::Refused(Refusal::Absent) => Value::from(""),
-        _ => return,
+        _ => return None,
     };
-    let op = swap_for_itself(&key, value);
+    let (size, op) = (value.len(), swap_for_itself(&key, value));
     client.call(key, op, Reads::Any).await;
+    Some(size)
 }
 
 fn swap_for_itself(key: &Key, value: Value) -> Op {
@@ -60,6 +87,18 @@ fn swap_for_itself(key: &Key, value: Value) -> Op {
 mod tests {
     use super::*;
     use chainring_model::kv::MAX_VALUE_BYTES;
+
+    #[test]
+    fn large_values_are_rewritten_few_at_a_time() {
+        let mut width = Width::new(1600);
+        let sizes =
+            [Some(1), Some(1), None, Some(1), Some(1), Some(1), Some(1), Some(700), Some(1)];
+        let keys = sizes.map(|size| {
+            width.learn(size);
+            width.keys()
+        });
+        assert_eq!(keys, [2, 4, 4, 8, 16, 32, 32, 2, 4]);
+    }
 
     #[test]
     fn a_value_that_a_plain_operation_refuses_is_rewritten_by_a_command() {
