@@ -107,6 +107,9 @@ fn add_tls(file: &Path) {
 
 #[test]
 fn released_metrics_are_there() {
+    if !crate::harness::has_tool("openssl", &["version"]) {
+        return;
+    }
     let clusters = [Protocol::Chain, Protocol::Ring].map(|protocol| {
         let setup = Setup { protocol, before_start: Some(add_tls), ..Setup::default() };
         let cluster = Cluster::set_up(setup);

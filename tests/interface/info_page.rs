@@ -25,6 +25,9 @@ fn add_until(fields: &mut BTreeSet<String>, cluster: &Cluster, last: &str) {
 
 #[test]
 fn the_monitoring_page_names_exactly_the_fields_of_info() {
+    if !crate::harness::has_tool("openssl", &["version"]) {
+        return;
+    }
     let mut reported = BTreeSet::new();
     let ring = Cluster::of(Protocol::Ring, 1);
     answer(|| redis::cmd("SET").arg("key").arg("value").exec(&mut ring.connect(0)));

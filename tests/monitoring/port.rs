@@ -19,6 +19,9 @@ fn names(text: &str) -> BTreeSet<&str> {
 
 #[test]
 fn promtool_accepts_the_metrics_and_the_rules_which_name_only_metrics_that_exist() {
+    if !has_tool("openssl", &["version"]) {
+        return;
+    }
     let mut chain = Cluster::of(Protocol::Chain, 1);
     keys::certificate(chain.dir.path(), "node");
     let tls = "[tls]\ncertificate = 'node.crt'\nkey = 'node.key'\nallow-plaintext = true\n";
