@@ -139,7 +139,12 @@ impl Connection {
                     self.runs.rewrite_first(chain, bytes);
                 }
             }
-            Answer::Reply(reply) if outlasts_types && reply.starts_with(b"-WRONGTYPE") => {}
+            Answer::Reply(reply) if reply.starts_with(b"-") => {
+                blocking.waiter.pass_on();
+                if !outlasts_types || !reply.starts_with(b"-WRONGTYPE") {
+                    return false;
+                }
+            }
             _ => return false,
         }
         blocking.turns = 0;

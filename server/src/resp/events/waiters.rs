@@ -2,7 +2,8 @@
 //!
 //! A wake-up is only a hint to retry the blocking command. A write to a key wakes the client that
 //! has waited longest. That client's pop is itself a write, so it wakes the next client if elements
-//! remain. A missed wake-up only causes a delay, since waiters also retry periodically.
+//! remain. A client that pops another key, or fails, passes the wake-up on. Waiters also retry
+//! periodically.
 //!
 //! A write to a stream wakes one worker of each consumer group. Reading in a group does not write
 //! the key, so a worker that was served wakes the next ones itself.
@@ -63,6 +64,8 @@ struct WaiterState {
     is_blocked: AtomicBool,
     /// Whether a write has woken this waiter because it was first in line for the key.
     is_offered: AtomicBool,
+    /// The keys for which no other pop was woken, since its last attempt that found no data.
+    offers: Mutex<Vec<Vec<u8>>>,
     unblock: OnceLock<Unblock>,
     tries: watch::Sender<Tries>,
 }
@@ -115,6 +118,12 @@ impl WaiterState {
         self.woken.notify_one();
     }
 
+    /// Wakes a pop as the only one for this key.
+    fn offer(&self, row: Vec<u8>) {
+        lock(&self.offers).push(row);
+        self.wake();
+    }
+
     /// Wakes the waiter. Returns `true` once its command ends, or `false` once a new attempt finds
     /// no data.
     async fn leaves(&self) -> bool {
@@ -164,7 +173,7 @@ impl Waiters {
                     }
                     Purpose::Pop if std::mem::take(&mut is_offered) => {
                         state.is_offered.store(true, Relaxed);
-                        state.wake();
+                        state.offer(row.to_vec());
                     }
                     Purpose::ReadInGroup(_) | Purpose::Pop => {}
                 }
@@ -248,10 +257,22 @@ impl Waiter {
         if !self.state.is_blocked.swap(true, Relaxed) {
             self.all.0.blocked.fetch_add(1, Relaxed);
         }
+        lock(&self.state.offers).clear();
         self.state.is_idle.store(true, Relaxed);
         self.state.tries.send_modify(|tries| tries.failed = tries.begun);
         let state = Arc::clone(&self.state);
         async move { state.woken.notified().await }
+    }
+
+    /// Wakes the next pop of each key for which this one was woken, and which it has not popped.
+    pub fn pass_on(&self) {
+        let offers = std::mem::take(&mut *lock(&self.state.offers));
+        for row in offers {
+            let by_row = self.all.by_row();
+            let mut later = by_row.get(&row).into_iter().flat_map(|it| it.range(self.ticket + 1..));
+            let next = later.find(|(_, it)| it.purpose == Purpose::Pop && it.is_idle.load(Relaxed));
+            next.inspect(|(_, next)| next.offer(row.clone()));
+        }
     }
 
     /// Ends the wait for the next attempt.
@@ -317,6 +338,7 @@ impl Waiter {
     pub fn give_up(self) {
         let (all, was_woken) = (self.all.clone(), !self.state.is_idle.load(Relaxed));
         let rows = if was_woken { self.rows.clone() } else { Vec::new() };
+        lock(&self.state.offers).clear();
         drop(self);
         all.wake(rows.iter().map(|row| (&row[..], true)));
     }
@@ -324,6 +346,9 @@ impl Waiter {
 
 impl Drop for Waiter {
     fn drop(&mut self) {
+        // A served pop has taken from its first key if that had an element.
+        lock(&self.state.offers).retain(|row| Some(row) != self.rows.first());
+        self.pass_on();
         self.all.0.blocked.fetch_sub(self.state.is_blocked.load(Relaxed).into(), Relaxed);
         let WaiterState { purpose, is_blocked, is_idle, .. } = &*self.state;
         let mut by_row = self.all.by_row();
@@ -367,6 +392,24 @@ mod tests {
         assert!(second.now_or_never().is_some(), "the wake-up is passed on");
         drop(others);
         assert!(all.by_row().is_empty() && all.blocked() == 0);
+    }
+
+    #[test]
+    fn a_pop_that_may_have_left_its_element_wakes_the_next_one() {
+        let is_next_woken = |keys: &[&[u8]], fails: bool| {
+            let all = Waiters::default();
+            let enter = |keys: &[&[u8]]| {
+                all.enter(1, keys.iter().map(|key| key.to_vec()).collect(), Purpose::Pop, None)
+            };
+            let (first, next) = (enter(keys), enter(&[b"bulk"]));
+            let (_resting, woken) = (first.rest(), next.rest());
+            all.wake([(&b"bulk"[..], true)].into_iter());
+            fails.then(|| first.pass_on());
+            drop(first);
+            woken.now_or_never().is_some()
+        };
+        assert!(is_next_woken(&[b"urgent", b"bulk"], false) && is_next_woken(&[b"bulk"], true));
+        assert!(!is_next_woken(&[b"bulk", b"later"], false));
     }
 
     #[test]
