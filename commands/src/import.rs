@@ -264,6 +264,10 @@ fn run(context: &mut Context, import: &ImportState, db: &[u8], words: &[&[u8]]) 
     let spec = families::lookup(words[0]).or_else(function);
     let spec = spec.ok_or(Error::fixed("ERR Chainring lacks this command"))?;
     let spec = spec.resolve(words).map_err(Error::new)?;
+    // An import's user needs rights to all keys, but not to all channels.
+    if spec.group() == "pubsub" {
+        return Err(Error::fixed("ERR an import publishes no messages"));
+    }
     context.db = database(db)?;
     if spec.has(Fact::FlushesKeys) || spec.has(Fact::FlushesFunctions) {
         let emptied = match spec.name() {

@@ -112,6 +112,8 @@ fn the_first_chain_gets_new_functions_while_it_has_no_slots() {
     assert_eq!(ask(&cluster, 1, &load(2)), "l");
     cluster.move_keys(1, "--slots 0-16383");
     assert_eq!(ask(&cluster, 0, "FCALL f 1 key"), "2");
+    eventually("the second knows", || ranges(&cluster, 1) == [(0, 16383, 0)]);
+    assert!(ask(&cluster, 1, &load(3)).contains("has no slots"));
 }
 
 #[test]

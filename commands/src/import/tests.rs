@@ -34,6 +34,12 @@ fn a_batch_is_applied_once_and_its_failures_are_counted() {
 }
 
 #[test]
+fn an_import_cannot_publish() {
+    let refusal = r#"["PUBLISH c: ERR an import publishes no messages"]"#;
+    begun().check(&[("IMPORT APPLY k a b 0 0 3 PUBLISH c m", refusal)]);
+}
+
+#[test]
 fn keys_and_fields_expire_by_the_time_of_the_log_until_the_import_is_abandoned() {
     let mut store = begun();
     store.check(&[

@@ -106,6 +106,7 @@ pub(super) const ALLCHAINS: Command = Command {
         in cluster mode.",
     run: |call| {
         call.settings.covers_all_chains = true;
+        call.settings.subscriptions.listener().inspect(|listener| listener.cover_all_chains());
         Ok(Action::Reply(Reply::OK))
     },
     ..ROW

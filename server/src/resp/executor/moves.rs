@@ -206,7 +206,7 @@ impl Executor {
         problems.extend(lock(&self.0.chains.differing).iter().map(|chain| {
             format!(
                 "chains 1 and {} have different functions or a different notify-keyspace-events: \
-                 repeat the last FUNCTION or CONFIG SET command",
+                 repeat the last FUNCTION or CONFIG SET command, after CHAINRING ALLCHAINS",
                 chain + 1
             )
         }));
