@@ -1,6 +1,6 @@
 //! The limits of a node and of one command, transaction or script: the table `[limits]`.
 
-use super::{Cluster, DoorConfig, Protocol, units};
+use super::{Cluster, DoorConfig, NodeConfig, Protocol, Tuning, units};
 use chainring_commands::limits::{Limits, Memory, READ_REPLY_BYTES};
 use chainring_runtime::memory::{of_cgroup, of_machine};
 use serde::{Deserialize, Serialize};
@@ -60,12 +60,14 @@ impl LimitsTable {
     }
 
     /// Returns the memory of node `id`, which runs in this process.
-    pub(crate) fn memory_of(&self, cluster: &Cluster, id: u32) -> Memory {
-        let own = cluster.node(id).ok().map(|it| it.udp.ip()).filter(|it| !it.is_unspecified());
-        let hosts = cluster.nodes.iter().filter_map(|node| Some((node.udp.ip(), own?)));
-        let here = hosts.filter(|(it, own)| it == own || it.is_loopback() && own.is_loopback());
+    pub(crate) fn memory_of(&self, cluster: &Cluster, tuning: &Tuning, id: u32) -> Memory {
         let machine = of_machine().unwrap_or(u64::MAX);
-        self.memory_within(cluster.protocol, machine, of_cgroup(), here.count().max(1))
+        self.memory_within(
+            cluster.protocol,
+            machine,
+            of_cgroup(),
+            nodes_beside(cluster, tuning, id),
+        )
     }
 
     /// Returns the setting or its default. Only under a cgroup's limit does the default lower a
@@ -112,10 +114,38 @@ impl LimitsTable {
     }
 }
 
+/// Counts the nodes on the machine of node `id`, by their hosts as the cluster file names them.
+fn nodes_beside(cluster: &Cluster, tuning: &Tuning, id: u32) -> usize {
+    let host = |node: &NodeConfig| {
+        let address = tuning.addresses(node).udp;
+        match address.socket().map(|it| it.ip()) {
+            Some(ip) if ip.is_unspecified() => None,
+            Some(ip) if ip.is_loopback() => Some("localhost".to_string()),
+            _ => Some(address.host().to_lowercase()),
+        }
+    };
+    let Some(own) = cluster.node(id).ok().and_then(host) else { return 1 };
+    cluster.nodes.iter().filter_map(host).filter(|it| *it == own).count()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Tuning;
+
+    #[test]
+    fn nodes_with_one_host_name_share_a_machine() {
+        let node = |(id, host): (u32, &str)| {
+            format!(
+                "[[node]]\nid = {id}\nudp = '{host}:70{id}'\nresp = '127.0.0.1:80{id}'\n\
+                 replica = {id}\ngateway = 1{id}\ndoor = 2{id}\n"
+            )
+        };
+        let nodes =
+            String::from_iter((1..).zip(["a", "a", "b", "localhost", "127.0.0.2"]).map(node));
+        let text = format!("cluster = 1\nprotocol = 'chain'\n{nodes}");
+        let (cluster, tuning) = (Cluster::parse(&text).unwrap(), Tuning::parse(&text).unwrap());
+        assert_eq!([1, 3, 4].map(|id| nodes_beside(&cluster, &tuning, id)), [2, 1, 2]);
+    }
 
     fn limits(protocol: &str, table: &str) -> Result<Limits, String> {
         let text = format!(

@@ -6,9 +6,11 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// File descriptors reserved for the node itself: a fixed number, plus some per actor.
+/// File descriptors reserved for the node itself: a fixed number, plus some per actor and per
+/// event loop.
 const RESERVE: u64 = 128;
 const FOR_EACH_ACTOR: u64 = 4;
+const FOR_EACH_LOOP: u64 = 4;
 
 /// Raises the soft limit on file descriptors to the hard limit. Returns the resulting limit, or
 /// `None` if there is none.
@@ -23,8 +25,9 @@ pub fn raise() -> Option<u64> {
 
 /// Returns how many of `wanted` connections fit within the descriptor `limit` after the node's
 /// reserve, but at least one.
-pub fn connections(wanted: usize, actors: usize, limit: Option<u64>) -> usize {
-    let reserve = RESERVE + FOR_EACH_ACTOR * actors as u64;
+pub fn connections(wanted: usize, actors: usize, loops: u32, limit: Option<u64>) -> usize {
+    let further_loops = u64::from(loops.saturating_sub(1));
+    let reserve = RESERVE + FOR_EACH_ACTOR * actors as u64 + FOR_EACH_LOOP * further_loops;
     let room = limit.map_or(u64::MAX, |limit| limit.saturating_sub(reserve));
     wanted.min(usize::try_from(room).unwrap_or(usize::MAX)).max(1)
 }
@@ -35,11 +38,12 @@ mod tests {
 
     #[test]
     fn clients_never_take_the_reserve() {
-        assert_eq!(connections(10_000, 3, None), 10_000);
-        assert_eq!(connections(10_000, 3, Some(1 << 20)), 10_000);
-        assert_eq!(connections(10_000, 3, Some(1024)), 1024 - 128 - 12);
-        assert_eq!(connections(10, 3, Some(1024)), 10);
-        assert_eq!(connections(10_000, 3, Some(64)), 1);
+        assert_eq!(connections(10_000, 3, 1, None), 10_000);
+        assert_eq!(connections(10_000, 3, 1, Some(1 << 20)), 10_000);
+        assert_eq!(connections(10_000, 3, 1, Some(1024)), 1024 - 128 - 12);
+        assert_eq!(connections(10_000, 3, 33, Some(1024)), 1024 - 128 - 12 - 128);
+        assert_eq!(connections(10, 3, 1, Some(1024)), 10);
+        assert_eq!(connections(10_000, 3, 1, Some(64)), 1);
     }
 
     #[test]

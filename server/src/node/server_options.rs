@@ -43,7 +43,7 @@ fn limits(cluster: &Cluster, tuning: &Tuning, stores: usize) -> Limits {
     limits.exchange_time = tuning.deadline(cluster);
     limits.drain_time += tuning.busy() * 2 / 3; // see `Stopping::drained`
     let files = descriptors::raise();
-    limits.connections = descriptors::connections(limits.connections, stores, files);
+    limits.connections = descriptors::connections(limits.connections, stores, cluster.loops, files);
     if limits.connections < cluster.door.connections as usize {
         let (connections, files) = (limits.connections, files.unwrap_or_default());
         info!(
