@@ -145,8 +145,10 @@ fn unquoted(name: &str) -> String {
 /// would load that instead.
 pub fn newer_log(snapshot: &Path) -> Option<PathBuf> {
     let modified = |path: &Path| path.metadata().ok().filter(|it| it.is_file())?.modified().ok();
-    let saved = modified(snapshot).filter(|_| snapshot.extension() == Some("rdb".as_ref()))?;
-    let logs = ["appendonlydir", "appendonly.aof"].map(|name| snapshot.with_file_name(name));
+    let saved =
+        modified(snapshot).filter(|_| unpacked(snapshot).extension() == Some("rdb".as_ref()))?;
+    let logs = ["appendonlydir", "appendonly.aof", "appendonly.aof.gz"]
+        .map(|name| snapshot.with_file_name(name));
     logs.into_iter()
         .find(|log| entries(log).iter().chain([log]).any(|it| modified(it) > Some(saved)))
 }
@@ -166,9 +168,15 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
 
 /// Says whether a file is only a part of an `appendonlydir`.
 pub fn is_part(path: &Path) -> bool {
-    let has_manifest = || path.parent().is_some_and(|directory| find_manifest(directory).is_ok());
-    let kind = path.with_extension("");
+    let beside = || path.parent().map(entries).unwrap_or_default();
+    let has_manifest = || beside().iter().any(|it| is_manifest(&unpacked(it)));
+    let kind = unpacked(path).with_extension("");
     kind.extension().is_some_and(|kind| kind == "incr" || (kind == "base" && has_manifest()))
+}
+
+/// Returns the name that a file had before gzip.
+fn unpacked(path: &Path) -> PathBuf {
+    if path.extension() == Some("gz".as_ref()) { path.with_extension("") } else { path.into() }
 }
 
 fn find_manifest(directory: &Path) -> Result<PathBuf, String> {
@@ -177,9 +185,24 @@ fn find_manifest(directory: &Path) -> Result<PathBuf, String> {
     match &found[..] {
         [only] => Ok(only.clone()),
         [] => Err(format!(
-            "{name} is a directory without a manifest. Name Redis's appendonlydir or dump.rdb. If \
+            "{name} is a directory without a manifest. Name Redis's dump.rdb or its \
+             appendonlydir, after `gunzip -r` if that is gzipped. If \
              it is a node's directory, create a file with `export FILE --store {name}`"
         )),
         _ => Err(format!("{name} has the files of several servers: name one *.manifest in it")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gzipped_part_of_a_log_is_a_part() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(format!("appendonly.aof.{name}"));
+        assert!(is_part(&path("1.incr.aof.gz")) && !is_part(&path("1.base.rdb.gz")));
+        std::fs::write(path("manifest.gz"), "").unwrap();
+        assert!(is_part(&path("1.base.rdb.gz")) && !is_part(&dir.path().join("dump.rdb.gz")));
     }
 }
