@@ -218,7 +218,7 @@ impl Cluster {
     }
 
     /// Makes such a cluster, and starts no node.
-    fn create(setup: Setup<'_>) -> Self {
+    pub fn create(setup: Setup<'_>) -> Self {
         let choosing_ports = starting();
         let Setup { protocol, options, on_quorum_loss, trace, log, before_start, program } = setup;
         let program = program.map_or_else(|| chainring().get_program().into(), Path::to_path_buf);

@@ -315,7 +315,7 @@ fn the_parts_of_a_node_import_downward_only() {
         "server/src",
         &["node"],
         &[
-            &["activity", "level", "protocol", "shard", "time", "topics"],
+            &["activity", "level", "past", "protocol", "shard", "time", "topics"],
             &["round_trips"],
             &["session", "shaper"],
             &["observe"],

@@ -3,6 +3,8 @@
 use crate::harness::{self, Cluster, Process, Protocol, answer, chainring, eventually, output};
 use chainring::config::{self, Addresses, Tuning};
 use chainring::local::ports::somewhere;
+use chainring::members::Remote;
+use chainring_runtime::transport::Requester;
 use redis::Commands;
 use std::fs;
 use std::net::{SocketAddr, TcpStream, UdpSocket};
@@ -154,6 +156,51 @@ fn a_node_that_was_moved_tells_the_others_where_it_is() {
         let log = fs::read_to_string(cluster.log_file(node)).unwrap();
         assert!(log.contains("has moved to another address") && log.contains(&free.to_string()));
     }
+}
+
+#[test]
+fn a_move_with_an_old_file_follows_the_moves_that_the_node_has_heard_of() {
+    let mut cluster = Cluster::start(3);
+    cluster.until_newest_level();
+    separate(&mut cluster);
+    let dir = cluster.dir.path().to_path_buf();
+    cluster.operate("move 2 --zone a").unwrap();
+    let saved = || fs::read_to_string(dir.join("node-2/members.toml")).unwrap();
+    eventually("it has saved its zone", || saved().contains("zone = \"a\""));
+    (0..3).for_each(|node| cluster.kill(node));
+    let free = somewhere(|port| UdpSocket::bind(("127.0.0.1", port))?.local_addr()).unwrap();
+    let own = cluster.file_of(1);
+    assert!(run(&dir, &format!("move 2 --udp {free} --config {}", own.display())).status.success());
+    let text = fs::read_to_string(own).unwrap();
+    assert!(text.contains("moves = 2") && text.contains("zone = \"a\""), "{text}");
+}
+
+#[test]
+fn of_two_moves_of_one_node_at_once_the_second_is_refused() {
+    let cluster = Cluster::start(1);
+    let file = read(&cluster.file());
+    let requester = Requester::new(file.keys(cluster.dir.path()).unwrap());
+    let ask = || Remote::ask(&requester, &file.nodes[0].udp.into(), harness::PATIENCE).unwrap();
+    let told = [(ask(), "a"), (ask(), "b")].map(|(remote, zone)| {
+        let mut members = remote.members().clone();
+        let mut addresses = members.addresses(1).unwrap().clone();
+        addresses.zone = Some(zone.into());
+        members.move_node(1, addresses);
+        remote.tell(&members)
+    });
+    assert!(matches!(&told, [Ok(()), Err(why)] if why.contains("just been moved")), "{told:?}");
+}
+
+#[test]
+fn a_node_gives_out_no_file_with_users_that_it_has_replaced() {
+    let cluster = Cluster::start(1);
+    let (text, first) = (fs::read_to_string(cluster.file()).unwrap(), read(&cluster.file()));
+    let user = "[[user]]\nname = 'default'\npermissions = ['read']\n";
+    fs::write(cluster.file(), format!("retain-bytes = 1000\n{text}\n{user}")).unwrap();
+    let log = || fs::read_to_string(cluster.log_file(0)).unwrap();
+    eventually("the rest is refused", || log().contains("cluster file change ignored"));
+    let line = format!("join --from {}", first.nodes[0].udp);
+    assert!(refusal(machine(&cluster).path(), &line).contains("needs a restart"));
 }
 
 #[test]

@@ -45,6 +45,7 @@ fn a_ring_serves_all_keys_without_any_zone() {
 #[test]
 fn a_ring_that_serves_gets_zones() {
     let mut cluster = six_nodes(Protocol::Ring, &[]);
+    cluster.until_newest_level();
     for node in 0..6 {
         cluster.operate(&format!("move {} --zone z{}", node + 1, node % 3)).unwrap();
     }
@@ -64,4 +65,12 @@ fn status_names_the_zone_that_a_chain_needs() {
         assert!(!said.contains("without zone zone-2"), "{said}");
         said.contains("without zone zone-1, chain 1 has no majority")
     });
+}
+
+/// A node that has never answered may be of a release that cannot read zones.
+#[test]
+fn a_zone_is_refused_until_all_nodes_have_agreed_on_their_level() {
+    let mut cluster = Cluster::create(Setup::default());
+    (0..2).for_each(|node| cluster.restart(node));
+    assert!(cluster.operate("move 1 --zone a").unwrap_err().contains("feature level 3"));
 }

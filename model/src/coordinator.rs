@@ -110,7 +110,7 @@
 //! proposer keeps asking. So if the link between two nodes stays down, one of the two is removed.
 //! The other coordinators still hear from it, so it would be readmitted and removed again
 //! endlessly. Therefore a removed member stays out until *every live coordinator* hears from it. As
-//! a result all members can reach each other, and each of them can serve clients.
+//! a result every member can reach every coordinator. Other links are not judged.
 //!
 //! - **A removed member is *missed*** until it sends a report. A coordinator that gets none within
 //!   the suspicion timeout tells the others [repeatedly](Msg::Unheard). Each notice counts once,

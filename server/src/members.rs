@@ -207,6 +207,16 @@ impl Members {
         self.nodes.iter().find(differs).map(|node| node.id)
     }
 
+    /// Finds a node that the two lists have moved equally often, to different addresses. A merge
+    /// would keep each list's own.
+    pub(crate) fn rival_move(&self, other: &Members) -> Option<u32> {
+        let is_rival = |node: &&NodeTable| {
+            let (own, theirs) = (&node.addresses, other.addresses(node.id));
+            own.moves > 0 && theirs.is_some_and(|it| it.moves == own.moves && it != own)
+        };
+        self.nodes.iter().find(is_rival).map(|node| node.id)
+    }
+
     /// Returns a hash that is equal for two lists with nothing to exchange.
     pub(crate) fn digest(&self) -> u64 {
         let essence = |it: &NodeTable| (it.id, it.replica, it.addresses.moves, it.store.is_some());

@@ -48,6 +48,7 @@ mod loops;
 mod members;
 mod observe;
 mod operate;
+mod past;
 mod placement;
 mod protocol;
 mod ring;

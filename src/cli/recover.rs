@@ -5,6 +5,7 @@
 //! takes the second.
 
 use crate::cli::common::Where;
+use crate::cli::common::chains::OLD_PLACEMENT;
 use crate::cli::coordinators::group::{AGAIN, Group, is_running, odd};
 use crate::cli::me;
 use crate::cli::status::{self, Report, RingReport};
@@ -28,10 +29,6 @@ pub struct RecoverArgs {
 
 /// How long each of the two steps may take.
 const PATIENCE: Duration = Duration::from_secs(60);
-
-/// The warning for a chain that continues from older data while another one is down.
-pub const OLD_PLACEMENT: &str = "Another chain does not answer. Start it first if you can: until \
-    then, keys that have moved to it since this data are served here, and writes to them are LOST.";
 
 /// Recovers each chain, or the ring, that has no majority of its coordinators.
 pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {

@@ -2,12 +2,12 @@
 
 use crate::cli::common::Where;
 use crate::cli::common::chains::allow_zone;
-use crate::cli::common::file::explain;
+use crate::cli::common::file::base_of;
 use crate::cli::common::members::{Change, spread};
 use crate::cli::common::newcomer::Listen;
 use crate::cli::me;
 use chainring::address::Address;
-use chainring::config::Tuning;
+use chainring::members::Members;
 use clap::{ArgGroup, Args};
 use std::process::ExitCode;
 
@@ -42,7 +42,13 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     let change = Change::begin(file)?;
     args.zone.iter().try_for_each(|_| allow_zone(&change.cluster))?;
     let node = change.cluster.node(id).map_err(|error| error.to_string())?;
-    let old = Tuning::parse(&change.text).map_err(|error| explain(&error, file))?.addresses(node);
+    // A stopped node may know of a move that this file and the running nodes lack.
+    let mut members = change.known.members.clone();
+    Members::load(&node.directory(base_of(file)))
+        .ok()
+        .flatten()
+        .inspect(|saved| members.merge(saved));
+    let old = members.addresses(id).ok_or_else(|| format!("node {id} has been removed"))?.clone();
     let mut new = old.clone();
     // The old listening address does not carry over to a new announced address.
     if let Some(udp) = &args.udp {
@@ -58,7 +64,6 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     if new.udp != old.udp && change.known.answers(id) {
         return Err(format!("node {id} is running at {}: stop it first", old.udp));
     }
-    let mut members = change.known.members.clone();
     members.move_node(id, new.clone());
     let text = members.apply(&change.text).map_err(|why| format!("node {id} stays: {why}"))?;
     let told = change.commit(&text)?;
@@ -71,7 +76,8 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     }
     say!("node {id} is at {} for other nodes, and at {} for clients.", new.udp, new.resp);
     say!("{}", spread(told));
-    say!("Start it with this file: {} node --config {} --id {id}", me(), file.display());
+    let start = if change.known.answers(id) { "Restart" } else { "Start" };
+    say!("{start} it with this file: {} node --config {} --id {id}", me(), file.display());
     Ok(ExitCode::SUCCESS)
 }
 

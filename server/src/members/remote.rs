@@ -151,7 +151,11 @@ fn fetch(
     for _ in 0..=LONGEST / PAGE {
         let from = text.len() as u32; // less than `LONGEST` and a page
         let answer = ask(requester, address, &question(from), patience)?;
-        let Answer::Page { digest, is_last, bytes } = answer else { break };
+        let (digest, is_last, bytes) = match answer {
+            Answer::Page { digest, is_last, bytes } => (digest, is_last, bytes),
+            Answer::Refused(why) => return Err(format!("the node at {address} refuses: {why}")),
+            Answer::Taken => break,
+        };
         patience = PATIENCE;
         text.extend(bytes);
         if is_last && xxh3_64(&text) == digest {

@@ -58,6 +58,8 @@ struct State {
     known: Members,
     /// The text of the cluster file with `known` applied.
     text: String,
+    /// Whether the node has taken other users than those of `text`.
+    has_other_users: bool,
     /// The DNS result for each host name in a peer's `udp` setting.
     resolved: BTreeMap<Address, Result<SocketAddr, String>>,
     /// The last error from merging a peer's node list. `unsaved` is the last error from saving the
@@ -102,6 +104,7 @@ impl Membership {
             unsaved: None,
             is_confirmed: !(cluster.sealed && dir.join(UNCONFIRMED).exists()),
             has_other_chains: false,
+            has_other_users: false,
             records: BTreeMap::new(),
             check: None,
         };
@@ -120,7 +123,7 @@ impl Membership {
         resolver::check_ip_version(&cluster, &tuning, node).await?;
         let this = Membership {
             own,
-            memory: tuning.limits.unwrap_or_default().memory_of(&cluster, node.id),
+            memory: tuning.limits.unwrap_or_default().memory_of(&cluster, &tuning, node.id),
             tuning,
             chains: cluster.chains().map(|chain| cluster.newest_replica(chain)).collect(),
             announced,
@@ -215,6 +218,12 @@ impl Membership {
                 "only users, joining nodes and addresses can change without a restart, but {why}"
             )
         })
+    }
+
+    /// Notes the cluster file whose users are in force, even if the rest of it was refused.
+    pub fn note_users(&self, file: &Cluster) {
+        let differ = file.users != self.cluster().users;
+        self.lock().has_other_users = differ;
     }
 
     /// Merges a node list received from a peer or from the command-line tool.

@@ -13,8 +13,9 @@ pub(super) use shutdown::ShutdownNotifier;
 use self::gate::PeerFilter;
 use self::shutdown::Announced;
 use super::NodeError;
+use super::past::{FILE, Positions};
 use crate::config::{Cluster, NodeConfig};
-use chainring_model::witness::{Mark, Memory, Msg, Past, Start, Timeouts, Verdict, Witness};
+use chainring_model::witness::{Mark, Memory, Msg, Past, Timeouts, Verdict, Witness};
 use chainring_runtime::codec;
 use chainring_runtime::disk::{Disk, DiskError};
 use chainring_runtime::driver::{Driver, DriverError, Handle, Inbox, Observer, Step};
@@ -22,9 +23,7 @@ use chainring_runtime::journal::Length;
 use chainring_runtime::transport::{Post, Receiver, TransportError};
 use chainring_runtime::whole::WholeDisk;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
-use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -43,18 +42,6 @@ const FIRST_REPORT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Interval between polls of the socket before the node's actors start.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
-
-/// Name of the rollback detector's file in the node's directory.
-const FILE: &str = "past";
-
-/// The contents of the detector's file. The rest of its [`Memory`] comes from the journal.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Positions {
-    /// The node's most recent boots.
-    starts: Vec<Start>,
-    /// The latest known journal position of each other node.
-    seen: BTreeMap<Id, Mark>,
-}
 
 /// The rollback detector's storage: its file, and the journal for this node's own position.
 struct DetectorDisk {
@@ -158,15 +145,6 @@ pub(super) struct Running {
     /// Number of journal records before the node's other actors started.
     begun: u64,
     id: Id,
-}
-
-/// Reads the rollback detector's file in a node's directory, if there is one, as a start does.
-pub(crate) fn verify(dir: &Path) -> Result<(), DiskError> {
-    let path = dir.join(FILE);
-    if path.exists() {
-        WholeDisk::<Positions>::open(path)?.load()?;
-    }
-    Ok(())
 }
 
 impl Prepared {

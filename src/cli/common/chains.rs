@@ -6,10 +6,15 @@ use chainring::config::{Cluster, NodeConfig, Tuning};
 use chainring_commands::move_state::ChainsStatus;
 use chainring_commands::shard_map::{Base, Hashing, ShardMap};
 use redis::{Cmd, FromRedisValue, RedisError};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 /// How long a node may take to answer. It waits a second or two for a chain that is down.
 const PATIENCE: Duration = Duration::from_secs(8);
+
+/// The warning for a chain that continues from older data while another one is down.
+pub const OLD_PLACEMENT: &str = "Another chain does not answer. Start it first if you can: until \
+    then, keys that have moved to it since this data are served here, and writes to them are LOST.";
 
 /// Why a node has not carried out a subcommand of `CHAINRING`.
 pub enum Refusal {
@@ -74,12 +79,15 @@ pub fn status_at(cluster: &Cluster, node: &NodeConfig) -> Result<ChainsStatus, R
     })
 }
 
-/// Returns the first node that reaches all chains, or else the one that reaches most, and its view.
+/// Returns a node that reaches all chains, or else the one that reaches most, and its view.
 pub fn status(cluster: &Cluster) -> Result<(&NodeConfig, ChainsStatus), Refusal> {
     let reached = |status: &ChainsStatus| status.chains.iter().flatten().count();
     let (mut best, mut refusal) = (None, Refusal::Silent("the cluster has no node".into()));
-    for node in &cluster.nodes {
-        match status_at(cluster, node) {
+    // Asking a node that is frozen or cut off takes all of `PATIENCE`, so do that only once.
+    static FIRST: AtomicUsize = AtomicUsize::new(0);
+    let nodes = cluster.nodes.iter().enumerate().cycle().skip(FIRST.load(Relaxed));
+    for (place, node) in nodes.take(cluster.nodes.len()) {
+        match status_at(cluster, node).inspect(|_| FIRST.store(place, Relaxed)) {
             Ok(it) if !it.can_move || reached(&it) == cluster.chains().count() => {
                 return Ok((node, it));
             }
@@ -116,10 +124,16 @@ pub fn map(cluster: &Cluster, tuning: &Tuning) -> ShardMap {
     })
 }
 
-/// Refuses a zone while a node of an earlier release runs. It could not read the list of nodes.
+/// Refuses a zone while the cluster may have a node of an earlier release, even one that is down.
+/// That node could not read the list of nodes.
 pub fn allow_zone(cluster: &Cluster) -> Result<(), String> {
-    match cluster.nodes.iter().find(|it| matches!(status_at(cluster, it), Err(Refusal::Old))) {
-        Some(node) => Err(format!("node {} knows no zones: upgrade all nodes first", node.id)),
-        None => Ok(()),
+    let level = |node| {
+        let status: String = ask(cluster, node, &command("STATUS")).ok()?;
+        let status: serde_json::Value = serde_json::from_str(&status).ok()?;
+        Some(status["health"]["feature_level"].as_u64().unwrap_or(1))
+    };
+    match cluster.nodes.iter().filter_map(level).max() {
+        Some(..3) => Err("zones need feature level 3: upgrade and start all nodes first".into()),
+        _ => Ok(()),
     }
 }

@@ -5,10 +5,10 @@
 //! program, or any coordinator of the deciding majority.
 
 use super::{AGAIN, PATIENCE, ReformArgs, confirmed};
+use crate::cli::common::chains::OLD_PLACEMENT;
 use crate::cli::common::plural::count;
-use crate::cli::recover::OLD_PLACEMENT;
+use crate::cli::me;
 use crate::cli::status::{self, Chain, NodeOfChain, Role};
-use crate::cli::{leave, me};
 use chainring::config::Cluster;
 use chainring_model::chain::encoding::REBOOTSTRAPPED;
 use std::process::ExitCode;
@@ -65,7 +65,9 @@ pub(super) fn run(args: &ReformArgs, cluster: &Cluster, node: u32) -> Result<Exi
         let now = look()?;
         if now.allowed == REBOOTSTRAPPED && now.members().any(|member| member.node == Some(node)) {
             // A node that had left would take no lease.
-            leave::belong(cluster, node, "JOIN")?;
+            status::order(cluster, of_node, &["JOIN"]).map_err(|why| {
+                format!("re-bootstrapped, but run `{} join --id {node}`: {why}", me())
+            })?;
             say!(
                 "re-bootstrapped: chain {chain} is at epoch {} with the data that node {from} had \
                  at index {committed}. Node {lost} was removed: if it comes back, this data \

@@ -95,13 +95,29 @@ impl Health {
     }
 
     /// The verdict with the nodes' problems: degraded at best, if there are any.
-    pub fn judged(&self, mut verdict: Verdict) -> Verdict {
+    pub fn judged(&self, cluster: &Cluster, mut verdict: Verdict) -> Verdict {
         let problems = self.sentences(|health| &health.problems);
-        for problem in self.other_wires().into_iter().chain(problems) {
+        let cut = self.cut_link(cluster).filter(|_| verdict.state == State::Healthy);
+        for problem in self.other_wires().into_iter().chain(problems).chain(cut) {
             verdict.state = verdict.state.max(State::Degraded);
             verdict.why += &format!("; {problem}");
         }
         verdict
+    }
+
+    /// Names two running nodes of which one gets no answer from the other. Coordinators notice that
+    /// only on their own links.
+    fn cut_link(&self, cluster: &Cluster) -> Option<String> {
+        let running = || cluster.nodes.iter().filter(|node| self.0.contains_key(&node.id));
+        self.0.iter().find_map(|(id, said)| {
+            // The list is empty if the node cannot tell.
+            let heard = Some(&said.health.heard_actors).filter(|it| !it.is_empty())?;
+            let other = running().find(|node| !heard.contains(&node.replica))?.id;
+            Some(format!(
+                "node {id} gets no answer from node {other}, so its clients' commands may fail: \
+                 check the network (UDP)"
+            ))
+        })
     }
 
     /// Returns the nodes' warnings, and one more if their users differ.
@@ -237,14 +253,28 @@ mod tests {
     #[test]
     fn a_problem_degrades_the_verdict_and_a_warning_does_not() {
         let warned = health(&[Value::Null, json!({"warnings": ["it is late"]})]);
-        assert_eq!(warned.judged(verdict(State::Healthy)), verdict(State::Healthy));
+        assert_eq!(warned.judged(&two_nodes(), verdict(State::Healthy)), verdict(State::Healthy));
         assert_eq!(warned.warnings(&two_nodes()), ["node 2: it is late"]);
 
         let problem = json!({"problems": ["it is wrong"], "of_a_later_version": 1});
         let troubled = health(&[problem.clone(), json!({}), problem]);
-        let said = troubled.judged(verdict(State::Healthy)).to_string();
+        let said = troubled.judged(&two_nodes(), verdict(State::Healthy)).to_string();
         assert_eq!(said, "DEGRADED: 3 of 3 copies; nodes 1, 3: it is wrong");
-        assert_eq!(troubled.judged(verdict(State::Down)).state, State::Down);
+        assert_eq!(troubled.judged(&two_nodes(), verdict(State::Down)).state, State::Down);
+    }
+
+    #[test]
+    fn a_running_node_that_another_does_not_hear_degrades_the_verdict() {
+        let (cluster, hears) = (two_nodes(), |actors: &[u32]| json!({"heard_actors": actors}));
+        let both = [0, 1].map(|at| cluster.nodes[at].replica);
+        let said = |nodes: &[Value]| health(nodes).judged(&cluster, verdict(State::Healthy));
+        assert_eq!(said(&[hears(&both), hears(&[])]).state, State::Healthy);
+        assert_eq!(said(&[hears(&both[..1])]).state, State::Healthy, "the second is down");
+        let cut = said(&[hears(&both), hears(&both[1..])]).to_string();
+        assert!(
+            cut.starts_with("DEGRADED") && cut.contains("2 gets no answer from node 1"),
+            "{cut}"
+        );
     }
 
     #[test]
@@ -259,7 +289,8 @@ mod tests {
             versions(&[wire(4), Value::Null]),
             [format!("{old}: node 2"), "version 0.1.1 (wire 4, store 3): node 1".to_string()]
         );
-        let said = health(&[wire(4), wire(5)]).judged(verdict(State::Healthy)).to_string();
+        let said =
+            health(&[wire(4), wire(5)]).judged(&two_nodes(), verdict(State::Healthy)).to_string();
         assert!(
             said.starts_with("DEGRADED") && said.contains("(4 at node 1; 5 at node 2)"),
             "{said}"

@@ -186,7 +186,7 @@ fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Res
         let is_open = !waiting.is_empty() || absent.rests_on_peers();
         if !is_open || waited.is_some() && start.elapsed() >= SETTLES {
             report.stall(waiting);
-            let verdict = health.judged(report.verdict(cluster, &absent));
+            let verdict = health.judged(cluster, report.verdict(cluster, &absent));
             let (state, answering) = (verdict.state, health.first_node());
             let open_to_all = cluster.users.is_empty() && !health.has_users();
             let mut warnings = health.warnings(cluster);

@@ -110,6 +110,9 @@ pub(super) async fn answer(members: Arc<Membership>, transport: Arc<OnceLock<Tra
                 members.save().await; // peers rely on their store ids being saved
                 Answer::page(&text, from)
             }
+            Question::File(_) if members.lock().has_other_users => Answer::refused(
+                "its cluster file has a change that needs a restart: restart it, or copy the file",
+            ),
             Question::File(from) => Answer::page(&members.lock().text, from),
             Question::Tell(text) => reply(&members, take(&members, &text, false)).await,
             Question::Relay(text) => reply(&members, take(&members, &text, true)).await,
@@ -131,6 +134,9 @@ fn take(members: &Membership, text: &str, is_final: bool) -> Result<(), String> 
         return Err(format!("the cluster has another node {id} already"));
     }
     if !is_final {
+        if let Some(id) = members.lock().known.rival_move(&received) {
+            return Err(format!("node {id} has just been moved by another command: try again"));
+        }
         members.check_removals(&received)?;
     }
     members.learn(&received)

@@ -7,9 +7,9 @@ use crate::config;
 use crate::members::Members;
 use crate::node::chain::ChainProtocol;
 use crate::node::level::NodeLevel;
+use crate::node::past;
 use crate::node::protocol::{Protocol, Role};
 use crate::node::ring::RingProtocol;
-use crate::node::witness;
 use chainring_runtime::disk::DiskError;
 use chainring_runtime::store::{Check, DATA, LmdbOptions, whose};
 use std::path::Path;
@@ -38,7 +38,7 @@ pub fn verify(dir: &Path) -> io::Result<(Rescue, u64)> {
         config::Protocol::Ring => verify_others::<RingProtocol>(dir, rescue.cluster),
     }
     .map_err(io::Error::other)?;
-    NodeLevel::open(dir).and_then(|_| witness::verify(dir)).map_err(io::Error::other)?;
+    NodeLevel::open(dir).and_then(|_| past::verify(dir)).map_err(io::Error::other)?;
     Members::load(dir).map_err(io::Error::other)?;
     Ok((rescue, keys))
 }
