@@ -13,6 +13,7 @@ mod mutant;
 mod overview;
 mod page;
 mod plain;
+mod process;
 pub mod prove;
 pub mod replay;
 mod script;

@@ -56,7 +56,7 @@ groups:
       # With several chains, or several clusters in one job, group by a label that tells them apart.
       - alert: ChainringFewCoordinators
         expr: >-
-          count by (job) (chainring_nodes) >= 3
+          max by (job) (chainring_nodes) >= 3
             unless sum by (job) (chainring_coordinator) >= 3
         for: 10m
         labels: { severity: warning }

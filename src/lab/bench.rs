@@ -5,7 +5,7 @@ mod chart;
 mod failover;
 mod generator;
 mod machine;
-pub(super) mod measure;
+mod measure;
 mod named;
 mod peer;
 mod report;

@@ -1,6 +1,7 @@
 //! The throughput, latency and resource use of a round.
 
 use super::load::Taken;
+use crate::lab::process::memory;
 use chainring::local::network::Traffic;
 use hdrhistogram::Histogram;
 use serde::Serialize;
@@ -176,13 +177,6 @@ fn busy_ticks(text: &str) -> u64 {
 /// Converts clock ticks to a duration.
 fn in_time(ticks: u64) -> Duration {
     Duration::from_secs_f64(ticks as f64 / rustix::param::clock_ticks_per_second() as f64)
-}
-
-/// Returns a process's anonymous memory, in bytes.
-pub fn memory(process: u32) -> Option<u64> {
-    let text = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
-    let line = text.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
-    Some(line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? << 10)
 }
 
 /// How many bytes a process has had written to a disk, if the system says.

@@ -10,6 +10,7 @@ use super::measure::{self, Round, Usage, Wire};
 use super::wire::{Commands, Grpc, KEY, Resp};
 use crate::cli::common::file::{self, CLUSTER_FILE};
 use crate::cli::common::plan::Plan;
+use crate::lab::process::memory;
 use chainring::config::{self, Cluster, Protocol, Tuning};
 use chainring::local::links::Links;
 use chainring::local::network::{Network, Traffic};
@@ -300,6 +301,11 @@ impl System {
             Moment::Begin => (before, first) = (Usage::of(&pids), self.traffic()),
             Moment::End => (after, last) = (Usage::of(&pids), self.traffic()),
         });
+        // A node without clients could end unnoticed. Only one that runs has memory.
+        let has_ended = |pid: &&u32| memory(**pid).is_none();
+        if let Some(pid) = pids.iter().find(has_ended).filter(|_| cfg!(target_os = "linux")) {
+            return Err(format!("{}: the node with process id {pid} has ended", self.name));
+        }
         // The size of what other commands write is not known.
         let each = if load.command.is_none() { (KEY + load.value) * (self.copies - 1) } else { 0 };
         let round = taken.and_then(|taken| {

@@ -140,12 +140,13 @@ pub fn verify(args: &VerifyArgs) -> Result<ExitCode, String> {
     }
     checked.retain(|name, _| certificates.iter().all(|it| it.heading.model != *name));
     match checked.keys().next() {
-        None => say!("every model that `chainring check` explores is among them"),
+        None => say!("every model of a protocol that `chainring check` explores is among them"),
         Some(first) => {
             let count = checked.len();
             say!("{count} models that `chainring check` explores are not among them, as `{first}`");
         }
     }
+    say!("the models of components have no certificates, and are not counted");
     Ok(ExitCode::SUCCESS)
 }
 

@@ -5,6 +5,7 @@ use super::operator::Operator;
 use super::workloads::session::Session;
 use redis::{Cmd, Value, cmd};
 use std::fs;
+use std::time::{Duration, Instant};
 
 /// One takes backups, and the others write.
 pub const CLIENTS: u64 = 3;
@@ -12,30 +13,38 @@ pub const CLIENTS: u64 = 3;
 /// How long a key lives, in seconds.
 const LIFETIME: u64 = 120;
 
-/// Runs one of the clients until the run ends. It complains unless it has succeeded at least once.
+/// How many backups in a row may fail, since faults and moves end them. Writes get as long.
+const PATIENCE: u32 = 4;
+
+/// The least time that counts for each of them, in a short soak.
+const SHORTEST: Duration = Duration::from_secs(5);
+
+/// Runs one of the clients until the run ends. It complains if it never succeeds, or not for long.
 pub fn run(mut session: Session<'_>, place: u32, has_collections: bool) {
-    let mut successes = 0;
+    let (shared, start, mut succeeded) = (session.shared, Instant::now(), None);
+    let is_overdue = |succeeded: Option<Instant>| {
+        succeeded.unwrap_or(start).elapsed() > (PATIENCE + 1) * shared.interval.max(SHORTEST)
+    };
     for round in 0.. {
-        if !session.goes_on() {
+        if !session.goes_on() || is_overdue(succeeded) {
             break;
         }
         let name = format!("soak:{place}:{round}");
+        let is_done =
+            if place == 0 { back_up(&session) } else { write_and_read(&mut session, &name) };
+        succeeded = is_done.then(Instant::now).or(succeeded);
         if place == 0 {
-            successes += u64::from(back_up(&session));
-            session.shared.sleep(session.shared.interval);
-            continue;
-        }
-        successes += u64::from(write_and_read(&mut session, &name));
-        if has_collections {
+            shared.sleep(shared.interval);
+        } else if has_collections {
             for command in others(&name, round) {
                 let is_valid = |reply: &Value| !matches!(reply, Value::ServerError(_));
                 session.ask(&command, |reply| is_valid(reply).then_some(()));
             }
         }
     }
-    if successes == 0 {
-        let what = if place == 0 { "every backup" } else { "every write of the soak" };
-        session.shared.complain(0, &cmd(what), "a failure");
+    if succeeded.is_none() || is_overdue(succeeded) {
+        let what = if place == 0 { "the soak's backups" } else { "the soak's writes" };
+        shared.complain(0, &cmd(what), "nothing but failures for too long");
     }
 }
 

@@ -1,7 +1,7 @@
 //! What the nodes of a soak use, and whether that levels off.
 
 use super::nodes::Nodes;
-use crate::lab::bench::measure::memory;
+use crate::lab::process::memory;
 use crate::lab::table::Table;
 use chainring_proofs::checker::run::grouped;
 use std::collections::BTreeMap;
