@@ -26,8 +26,12 @@ fn named_archive(name: &str) -> PathBuf {
 }
 
 fn unpack(archive: &Path, dir: &Path) {
+    let (packed, mut plain) = (fs::read(archive).unwrap(), Vec::new());
+    lzma_rs::xz_decompress(&mut &packed[..], &mut plain).unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, plain).unwrap();
     let mut tar = Command::new("tar");
-    tar.args(["--no-same-owner", "-xJf"]).arg(archive).arg("-C").arg(dir);
+    tar.args(["--no-same-owner", "-xf"]).arg(file.path()).arg("-C").arg(dir);
     assert!(output(&mut tar).status.success());
 }
 
