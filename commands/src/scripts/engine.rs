@@ -94,6 +94,7 @@ pub(super) fn run(job: &Job, timer: &mut Option<Timer>, server: &mut Server) -> 
     let verdict = engine.attempt(job, job.budget.small(), (timer, &mut journal), server);
     match verdict {
         Err(Stop::Panic(_)) => {}
+        Err(_) if engine.sandbox.has_resumed() => {}
         _ if is_function => keep_library(engine),
         _ => KEPT.set(engine.tidied(GARBAGE_BYTES)),
     }
@@ -207,6 +208,7 @@ impl Engine {
         (stop, *timer) = state.meter.finish();
         engine.snapshot = match (stop, functions) {
             (Some(stop @ (Stop::Interrupt(_) | Stop::Panic(_))), _) => return Err(stop),
+            (Some(_), _) if engine.sandbox.has_resumed() => return Ok(Engine::new()),
             (None, Ok(Ok(functions))) if has_only_lua_state => {
                 Snapshot::take(lua, &engine.sandbox, functions).map_err(|_| Stop::Values)?
             }

@@ -39,6 +39,7 @@ function globals.xpcall(...)
 end
 
 function coroutine.resume(...)
+  native.has_resumed = true
   return outcome(resume(...))
 end
 
@@ -54,6 +55,7 @@ function coroutine.wrap(body)
     error("bad argument #1 to 'wrap' (Lua function expected)", 2)
   end
   local thread = create(body)
+  native.has_resumed = true
   return function(...) return pass(results_or_error(resume(thread, ...))) end
 end
 

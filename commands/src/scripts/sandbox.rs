@@ -50,6 +50,11 @@ const LIBRARIES: [(&str, Open); 9] = [
     ("table", table::open),
 ];
 
+/// The texts that `lua_resume` makes outside any protected call. If the limit on memory refused
+/// one, Lua would end the process. Equal strings are shared, so keeping them avoids the allocation.
+const RESUME_ERRORS: [&str; 3] =
+    ["C stack overflow", "cannot resume non-suspended coroutine", "error in error handling"];
+
 pub(super) struct Sandbox {
     /// The environment of every script.
     pub environment: Table,
@@ -67,6 +72,8 @@ pub(super) struct Sandbox {
     pub handler: Function,
     /// Binds a library's function to its keys and arguments.
     pub bind: Function,
+    /// The helpers of `sandbox.lua`.
+    native: Table,
 }
 
 impl Sandbox {
@@ -76,6 +83,8 @@ impl Sandbox {
         let (xpcall, next) = (own.raw_get("xpcall")?, own.raw_get("next")?);
         let native = library(lua.create_table()?);
         native.table.raw_set("hidden", lua.create_table()?)?;
+        native.table.raw_set("has_resumed", false)?;
+        native.table.raw_set("resume_errors", RESUME_ERRORS)?;
         native.add("__newindex", |_| Outcome::<()>::Err(Fail::message(READ_ONLY)))?;
         native.add("__index", missing_global)?;
         base::open_helpers(&native)?;
@@ -128,7 +137,14 @@ impl Sandbox {
             xpcall,
             handler,
             bind: native.table.raw_get("bind")?,
+            native: native.table,
         })
+    }
+
+    /// Says whether a coroutine may ever have run. An error in its hook empties its frame and
+    /// leaves its upvalues open, so a collection would shrink its stack beneath them.
+    pub fn has_resumed(&self) -> bool {
+        self.native.raw_get("has_resumed").unwrap_or(true)
     }
 }
 

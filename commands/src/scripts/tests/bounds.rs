@@ -210,3 +210,41 @@ fn a_command_that_finds_no_key_earns_no_steps() {
     let absent = "redis.call('get', 'k') redis.call('lpop', i) redis.call('keys', 'k*')";
     assert!(store.eval(&script(absent)).contains("10000000 steps beyond"));
 }
+
+/// The sweep passes the end of the first attempt's memory. A failure ends the process.
+#[test]
+fn coroutines_may_nest_too_deeply_wherever_memory_ends() {
+    let script = "local all, i = {}, 0
+        local function step() i = i + 1 return (coroutine.resume(all[i])) end
+        for k = 1, 205 do all[k] = coroutine.create(step) end
+        local pad = string.rep('x', ARGV[1])
+        step() return i > 150";
+    let mut store = Store::newest();
+    for pad in (235_000..295_000).step_by(16) {
+        let words = ["EVAL_RO", script, "0", &pad.to_string()].map(String::from);
+        assert_eq!(show(&store.execute(|run| run.command(0, &words, false, 0))), "1");
+    }
+}
+
+/// The first attempt stops the coroutine, whose high locals a table of the library still refers to.
+#[test]
+fn a_coroutine_that_was_stopped_in_its_hook_is_never_collected() {
+    let locals = String::from_iter((0..190).map(|it| format!("local v{it} = {it} ")));
+    let high = Vec::from_iter((135..190).map(|it| format!("v{it}"))).join(",");
+    let library = format!(
+        "#!lua name=l
+        local keep = {{}}
+        redis.register_function('f', function(keys, args)
+          local rows = {{}} for i = 1, 150 do rows[i] = string.rep('x', args[1]) .. i end
+          keep.co = coroutine.create(function()
+            {locals} keep.f = function() return {{{high}}} end for i = 1, 300000 do end return 1
+          end)
+          return {{coroutine.resume(keep.co)}}
+        end)"
+    );
+    let mut store = Store::newest();
+    store.execute(|run| run.command(0, ["FUNCTION", "LOAD", &library], false, 0));
+    for size in (1000..2100).step_by(30) {
+        assert_eq!(store.run(&format!("FCALL f 0 {size}")), "[1, 1]");
+    }
+}
