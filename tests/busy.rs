@@ -8,7 +8,7 @@ use crate::monitoring::{field, get, http, send};
 use redis::{Commands, RedisResult};
 use std::path::Path;
 use std::thread::{JoinHandle, sleep, spawn};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A script that touches data, and so runs until it is killed.
 const ENDLESS: &str = "while true do redis.call('INCR', KEYS[1]) end";
@@ -234,4 +234,29 @@ fn fifty_endless_scripts_change_no_view_and_miss_no_deadline() {
         assert_eq!(error.code(), Some("ERR"), "{error}");
     }
     assert_eq!(field(&cluster, 1, "epoch"), Some(epoch));
+}
+
+/// Waiters are served in turn, so a long script can get in before most of them.
+#[test]
+fn blocked_clients_do_not_time_out_beside_their_elements() {
+    const WAITERS: usize = 12;
+    let (cluster, timeout) = (start(Protocol::Chain, false), 2 * LONG);
+    eventually("the elements are pushed before any timeout", || {
+        let (began, mut pusher) = (Instant::now(), Client::of(&cluster, 1));
+        let waiters = [(); WAITERS].map(|()| cluster.connect(1)).map(|mut connection| {
+            spawn(move || connection.blpop::<_, Option<[String; 2]>>("q", timeout.as_secs_f64()))
+        });
+        let are_blocked = || Client::of(&cluster, 1).info("blocked_clients") == WAITERS as u64;
+        eventually("they wait", || are_blocked() || began.elapsed() > timeout);
+        let blocked = Instant::now();
+        pusher.ask(&format!("RPUSH q{}", " job".repeat(WAITERS)));
+        let is_early = began.elapsed() < timeout;
+        let script = occupy(&cluster, 0, 0);
+        sleep(timeout.saturating_sub(blocked.elapsed()) + LONG / 4);
+        kill(&cluster, 0, script);
+        let served = waiters.map(|it| it.join().unwrap().unwrap().is_some());
+        assert!(!is_early || served == [true; WAITERS], "{served:?}");
+        pusher.ask("DEL q");
+        is_early
+    });
 }

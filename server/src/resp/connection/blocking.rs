@@ -51,6 +51,8 @@ pub(super) struct Blocking {
     has_ended: watch::Sender<bool>,
     /// How many times the command has yielded to earlier waiters since it last found no data.
     turns: u8,
+    /// Whether its time was up when an attempt began.
+    has_tried_late: bool,
 }
 
 impl Blocking {
@@ -98,6 +100,7 @@ impl Connection {
             end: None,
             has_ended: watch::Sender::new(self.ended),
             turns: 0,
+            has_tried_late: false,
         });
     }
 
@@ -173,7 +176,8 @@ impl Connection {
     /// Schedules a wake-up for when `woken` ends, the command times out, or `longest` has passed.
     fn wake_after(&mut self, longest: Duration, woken: impl Future<Output = ()> + Send + 'static) {
         let Some(blocking) = &mut self.blocking else { return };
-        let (next, end) = (Instant::now() + longest, blocking.end.as_ref().and_then(|it| it.0));
+        let end = blocking.end.as_ref().and_then(|it| it.0).filter(|_| blocking.turns == 0);
+        let next = Instant::now() + longest;
         let woken = timeout_at(end.map_or(next, |end| end.min(next)), woken);
         self.running.push(Box::pin(async move {
             // A wake-up and a timeout are handled alike.
@@ -182,7 +186,8 @@ impl Connection {
         }));
     }
 
-    /// Tries the parked command again, unless it has timed out or was unblocked.
+    /// Tries the parked command again, unless it has timed out or was unblocked. One that may have
+    /// an element waiting for it does not time out: earlier waiters may just have been slow.
     pub(super) fn wake(&mut self) {
         let Some(blocking) = &mut self.blocking else { return };
         if let Some(refusal) =
@@ -192,8 +197,11 @@ impl Connection {
             return;
         }
         let unblocked = blocking.waiter.unblocked();
-        let is_up = |end: Option<Instant>| end.is_some_and(|end| end <= Instant::now());
-        let end = blocking.end.take_if(|(end, _)| unblocked.is_some() || is_up(*end));
+        let is_up =
+            blocking.end.as_ref().and_then(|it| it.0).is_some_and(|it| it <= Instant::now());
+        let may_find = blocking.turns > 0 || blocking.waiter.has_news() && !blocking.has_tried_late;
+        blocking.has_tried_late |= is_up;
+        let end = blocking.end.take_if(|_| unblocked.is_some() || is_up && !may_find);
         let reply = match (end, unblocked) {
             (Some(_), Some(Unblock::Error)) => UNBLOCKED,
             (Some((_, on_timeout)), _) => on_timeout,

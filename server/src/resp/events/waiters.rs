@@ -64,6 +64,8 @@ struct WaiterState {
     is_blocked: AtomicBool,
     /// Whether a write has woken this waiter because it was first in line for the key.
     is_offered: AtomicBool,
+    /// Whether one of its keys was written since its last attempt began.
+    has_news: AtomicBool,
     /// The keys for which no other pop was woken, since its last attempt that found no data.
     offers: Mutex<Vec<Vec<u8>>>,
     unblock: OnceLock<Unblock>,
@@ -164,6 +166,7 @@ impl Waiters {
         for (row, is_there) in rows {
             let (mut is_offered, mut groups) = (is_there, BTreeSet::new());
             for state in by_row.get(row).into_iter().flat_map(BTreeMap::values) {
+                state.has_news.fetch_or(is_there, Relaxed);
                 match state.purpose {
                     // An attempt that is in flight may have read the key before this write.
                     _ if is_there && !state.is_idle.load(Relaxed) => state.woken.notify_one(),
@@ -289,8 +292,14 @@ impl Waiter {
     /// this waiter is first in line for it.
     pub fn begin_try(&self) -> bool {
         self.state.is_idle.store(false, Relaxed);
+        self.state.has_news.store(false, Relaxed);
         self.state.tries.send_modify(|tries| tries.begun += 1);
         self.state.is_offered.swap(false, Relaxed) && !self.is_behind()
+    }
+
+    /// Returns whether one of its keys was written since its last attempt began.
+    pub fn has_news(&self) -> bool {
+        self.state.has_news.load(Relaxed)
     }
 
     /// Returns whether this is a pop, and another client has waited longer for one of its keys.
