@@ -6,8 +6,9 @@ use chainring::config::{Cluster, NodeConfig, Tuning};
 use chainring_commands::move_state::ChainsStatus;
 use chainring_commands::shard_map::{Base, Hashing, ShardMap};
 use redis::{Cmd, FromRedisValue, RedisError};
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 /// How long a node may take to answer. It waits a second or two for a chain that is down.
 const PATIENCE: Duration = Duration::from_secs(8);
@@ -83,11 +84,21 @@ pub fn status_at(cluster: &Cluster, node: &NodeConfig) -> Result<ChainsStatus, R
 pub fn status(cluster: &Cluster) -> Result<(&NodeConfig, ChainsStatus), Refusal> {
     let reached = |status: &ChainsStatus| status.chains.iter().flatten().count();
     let (mut best, mut refusal) = (None, Refusal::Silent("the cluster has no node".into()));
-    // Asking a node that is frozen or cut off takes all of `PATIENCE`, so do that only once.
-    static FIRST: AtomicUsize = AtomicUsize::new(0);
-    let nodes = cluster.nodes.iter().enumerate().cycle().skip(FIRST.load(Relaxed));
-    for (place, node) in nodes.take(cluster.nodes.len()) {
-        match status_at(cluster, node).inspect(|_| FIRST.store(place, Relaxed)) {
+    // Asking a node that is frozen or cut off takes long, so repeat that only as a last resort.
+    static SLOW: Mutex<BTreeSet<u32>> = Mutex::new(BTreeSet::new());
+    let slow = || SLOW.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut nodes = Vec::from_iter(cluster.nodes.iter().map(|it| (slow().contains(&it.id), it)));
+    nodes.sort_by_key(|(is_slow, _)| *is_slow);
+    for (is_slow, node) in nodes {
+        if is_slow && best.is_some() {
+            break;
+        }
+        let (began, answer) = (Instant::now(), status_at(cluster, node));
+        match answer.is_err() && began.elapsed() > PATIENCE / 2 {
+            true => slow().insert(node.id),
+            false => slow().remove(&node.id),
+        };
+        match answer {
             Ok(it) if !it.can_move || reached(&it) == cluster.chains().count() => {
                 return Ok((node, it));
             }
