@@ -4,12 +4,15 @@ use crate::batches::client::Client;
 use crate::harness::keys::{PASSWORD, user};
 use crate::harness::start_cluster;
 use crate::harness::{Cluster, Protocol, Stop, answer, chainring, connect, eventually, output};
+use chainring::local::ports::somewhere;
 use chainring_client::Connection;
 use std::fs;
 use std::io::Write;
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
 
 /// How many accounts there are, unless `CHAINRING_BACKUP_KEYS` has a number.
 const ACCOUNTS: u64 = 10_000;
@@ -238,7 +241,7 @@ fn a_compacted_node_has_a_smaller_file_and_all_its_keys() {
     let (first, mut keys) = (size(), 0);
     eventually("the file has grown", || {
         keys += 1;
-        ask(&mut connection, &format!("SETRANGE large:{keys} 1000000 x"));
+        ask(&mut connection, &format!("SET large:{keys} {}", "x".repeat(1_000_001)));
         size() > first
     });
     for key in 2..=keys {
@@ -289,4 +292,48 @@ fn a_user_has_two_passwords_while_clients_change_over() {
     eventually("its connection is closed", || old.try_ask("PING").is_none());
     new.is("GET k", "v");
     assert!(login("old").is_none() && login("new").is_some());
+}
+
+#[test]
+fn a_restore_is_hidden_from_clients_and_runs_alone() {
+    let cluster = Cluster::start(1);
+    let dir = cluster.dir.path();
+    let mut push = redis::cmd("RPUSH");
+    push.arg("list").arg(vec!["x".repeat(1000); 1000]);
+    (0..8).for_each(|_| push.exec(&mut cluster.connect(0)).unwrap());
+    run_in(dir, "backup saved").unwrap();
+
+    let free = somewhere(|port| TcpListener::bind(("127.0.0.1", port))?.local_addr()).unwrap();
+    std::thread::scope(|scope| {
+        let line = format!("restore saved --dir new --nodes 1 --resp-port {}", free.port());
+        let restore = scope.spawn(move || run_in(dir, &line));
+        eventually("it ends", || {
+            let connection = chainring_client::connect(free, Duration::from_secs(1));
+            assert!(!connection.is_ok_and(|mut it| redis::cmd("PING").exec(&mut it).is_ok()));
+            restore.is_finished()
+        });
+        restore.join().unwrap().unwrap();
+    });
+    assert!(fs::read_to_string(dir.join("new/cluster.toml")).unwrap().contains(&free.to_string()));
+
+    let new = Cluster::start(1);
+    let line = format!("restore saved --into {}", new.file().display());
+    let restored = std::thread::scope(|scope| {
+        [(); 2].map(|()| scope.spawn(|| run_in(dir, &line))).map(|it| it.join().unwrap().is_ok())
+    });
+    assert!(restored.contains(&true));
+    assert_eq!(ask(&mut new.connect(0), "LLEN list"), redis::Value::Int(8000));
+    assert_eq!(ask(&mut new.connect(0), "DBSIZE"), redis::Value::Int(1));
+}
+
+#[test]
+fn a_restore_fails_if_a_library_is_refused() {
+    let (cluster, new) = (Cluster::start(1), Cluster::start(1));
+    [&cluster, &new].iter().for_each(|it| it.until_newest_level());
+    let load = "FUNCTION LOAD #!lua~name=l\nredis.register_function('f',function()~end)";
+    Client::of(&cluster, 0).is(load, "l");
+    Client::of(&new, 0).is(&load.replace("name=l", "name=other"), "other");
+    run_in(cluster.dir.path(), "backup saved").unwrap();
+    let line = format!("restore saved --into {}", new.file().display());
+    assert!(run_in(cluster.dir.path(), &line).unwrap_err().contains("1 library was refused"));
 }

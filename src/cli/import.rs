@@ -8,6 +8,7 @@ mod follow;
 mod handover;
 mod lag;
 mod logged;
+mod marker;
 mod placement;
 mod progress;
 mod redis_files;

@@ -6,8 +6,11 @@ use crate::cli::common::machines::on_this_machine;
 use crate::cli::common::moves::{Move, settle, wait};
 use crate::cli::common::newcomer::add_chain;
 use chainring::config::{self, Cluster};
+use chainring::local::ports::somewhere;
 use chainring_commands::move_state::Mode;
 use chainring_commands::shard_map::{Rule, Selection, ShardMap};
+use std::io::ErrorKind;
+use std::net::TcpListener;
 use std::path::Path;
 use std::time::Duration;
 
@@ -32,7 +35,29 @@ pub fn set_cluster_mode(dir: &Path, is_on: bool) -> Result<(), String> {
     write(file, &text.replacen("\nprotocol = ", &format!("\n{line}protocol = "), 1))
 }
 
-fn write(file: &Path, text: &str) -> Result<(), String> {
+/// Gives the new cluster in `dir` other ports for clients, so that none reaches it while it fills.
+/// Returns that cluster, and the file's earlier text.
+pub fn hide(dir: &Path, cluster: &Cluster) -> Result<(Cluster, String), String> {
+    let file = &dir.join(CLUSTER_FILE);
+    let (text, mut taken) = (read_text(file)?.0, Vec::new());
+    let mut hidden = text.clone();
+    for node in &cluster.nodes {
+        let free = somewhere(|port| match cluster.nodes.iter().any(|it| it.resp.port() == port) {
+            true => Err(ErrorKind::AddrInUse.into()),
+            false => TcpListener::bind((node.resp.ip(), port)),
+        });
+        let free = free.and_then(|listener| Ok((listener.local_addr()?, listener)));
+        let (address, listener) = free.map_err(|error| format!("no port is free: {error}"))?;
+        hidden =
+            hidden.replace(&format!("resp = \"{}\"", node.resp), &format!("resp = \"{address}\""));
+        taken.push(listener);
+    }
+    write(file, &hidden)?;
+    Ok((parse(&hidden, file)?, text))
+}
+
+/// Replaces a cluster file.
+pub fn write(file: &Path, text: &str) -> Result<(), String> {
     config::write(file, text).map_err(|error| format!("cannot write {}: {error}", file.display()))
 }
 

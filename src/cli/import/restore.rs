@@ -5,11 +5,12 @@
 
 use super::backup::Backup;
 use super::fit::Contents;
+use super::marker::Marker;
 use super::staging::Staging;
 use super::writes::Writes;
 use super::{has_keys, placement, write};
 use crate::cli::common::archive::Archive;
-use crate::cli::common::file::{USUAL_DIR, find, read};
+use crate::cli::common::file::{CLUSTER_FILE, USUAL_DIR, find, read};
 use crate::cli::common::keys::DATABASES;
 use crate::cli::common::pages::{self, PATIENCE};
 use crate::cli::common::plan::{Plan, ProtocolName};
@@ -115,6 +116,7 @@ fn create(
         .and_then(|_| placement::set_cluster_mode(&built, false))
         .and_then(|()| placement::add_chains(&built, chains))
         .map_err(nothing)?;
+    let (cluster, text) = placement::hide(&built, &cluster).map_err(nothing)?;
     let mut processes = Processes::new(&built, How::default());
     // The new cluster has no users, whichever the environment names for the old one.
     login::go_without();
@@ -125,6 +127,7 @@ fn create(
     if !has_stopped {
         return Err(nothing("a node of the new cluster has failed".to_string()));
     }
+    placement::write(&built.join(CLUSTER_FILE), &text).map_err(nothing)?;
     placement::set_cluster_mode(&built, cluster_mode).map_err(nothing)?;
     staging.finish().map_err(failed)
 }
@@ -145,7 +148,8 @@ impl Source {
     fn fill(&mut self, cluster: &Cluster, stays: bool) -> Result<(), String> {
         let mut connection = way::connect_to_any(cluster, PATIENCE)?;
         let databases = (0..DATABASES).collect();
-        if self.ask_marker(cluster, "EXISTS", &[])? {
+        let marker = Marker::of(cluster, &self.archive.manifest);
+        if marker.await_end()? {
             say!("Continuing an incomplete restore: the backup's keys are written again.");
         } else if has_keys(&mut connection, &databases).map_err(|error| explain(&error))? {
             return Err(nothing(
@@ -157,35 +161,21 @@ impl Source {
         if let Some(map) = self.archive.manifest.map() {
             placement::repeat(cluster, &map).map_err(nothing)?;
         }
-        // The marker expires, since a cluster that lacks only a few keys may be put to use.
-        self.ask_marker(cluster, "SET", &["incomplete", "EX", "3600"])?;
+        let marked = marker.set()?;
         let mut writes = Writes::new(cluster.clone(), connection);
         let written = write(&mut self.backup, &self.contents, &mut writes);
-        let written = written.and_then(|()| match writes.refused() {
-            0 => self.set_notifications(cluster),
-            refused => Err(count(refused, "key was", "keys were") + " refused"),
+        let written = written.and_then(|()| match (writes.refused(), writes.refused_libraries) {
+            (0, 0) => self.set_notifications(cluster),
+            (0, refused) => Err(count(refused, "library was", "libraries were") + " refused"),
+            (refused, _) => Err(count(refused, "key was", "keys were") + " refused"),
         });
-        let written = written.and_then(|()| self.ask_marker(cluster, "DEL", &[]).map(drop));
+        let written = marked.end(written);
         let rest = if stays {
             ". Keep clients away, remove the cause, and run this command again"
         } else {
             ""
         };
         written.map_err(|why| format!("the restore is incomplete: {why}{rest}"))
-    }
-
-    /// Runs a command on the key that marks an incomplete restore of this backup, and returns
-    /// whether the reply is 1. A user whose patterns exclude that key restores without it.
-    fn ask_marker(&self, cluster: &Cluster, name: &str, args: &[&str]) -> Result<bool, String> {
-        let manifest = &self.archive.manifest;
-        let key = format!("chainring:restoring:{}:{}", manifest.cluster, manifest.began);
-        let command = redis::cmd(name).arg(key).arg(args).take();
-        let replies = pages::all(&mut way::connect_to_any(cluster, PATIENCE)?, [command]);
-        match replies.and_then(|mut replies| replies.remove(0).extract_error()) {
-            Ok(reply) => Ok(reply == redis::Value::Int(1)),
-            Err(error) if error.code() == Some("NOPERM") => Ok(false),
-            Err(error) => Err(explain(&error)),
-        }
     }
 
     /// Restores `notify-keyspace-events`, which a ring lacks.

@@ -1,0 +1,110 @@
+//! The keys that tell of an incomplete restore, and of one that is running.
+//!
+//! Two restores at once would both append to each list. A user whose patterns exclude these keys
+//! restores without them.
+
+use crate::cli::common::archive::Manifest;
+use crate::cli::common::pages::{self, PATIENCE};
+use crate::cli::common::way::{self, explain_read as explain};
+use chainring::config::Cluster;
+use redis::Value;
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+/// How long a restore counts as running after its last sign of life, in seconds.
+const LEASE: u64 = 20;
+
+/// For how many seconds an interrupted restore can be continued. A cluster that lacks only a few
+/// keys may be put to use instead.
+const INCOMPLETE: &str = "3600";
+
+const RUNNING: &str = "another restore of this backup is running: let it end";
+
+/// The keys of one backup in one cluster.
+#[derive(Clone)]
+pub struct Marker {
+    cluster: Cluster,
+    incomplete: String,
+    running: String,
+    /// The value of `running` while this process has it.
+    own: String,
+}
+
+/// A marker that a thread keeps alive.
+pub struct Marked(Marker, Sender<()>, JoinHandle<()>);
+
+impl Marker {
+    pub fn of(cluster: &Cluster, manifest: &Manifest) -> Self {
+        let incomplete = format!("chainring:restoring:{}:{}", manifest.cluster, manifest.began);
+        let (running, own) = (format!("{incomplete}:running"), fastrand::u64(..).to_string());
+        Marker { cluster: cluster.clone(), incomplete, running, own }
+    }
+
+    /// Waits until a restore that was killed no longer counts as running. Returns whether one is
+    /// incomplete.
+    pub fn await_end(&self) -> Result<bool, String> {
+        let began = Instant::now();
+        while self.ask(&["EXISTS", &self.running])? == Some(Value::Int(1)) {
+            if began.elapsed().as_secs() > LEASE {
+                return Err(RUNNING.to_string());
+            }
+            thread::sleep(Duration::from_millis(200));
+        }
+        Ok(self.ask(&["EXISTS", &self.incomplete])? == Some(Value::Int(1)))
+    }
+
+    /// Marks the restore as incomplete and running, unless another one runs.
+    pub fn set(self) -> Result<Marked, String> {
+        self.ask(&["SET", &self.running, &self.own, "NX", "EX", &LEASE.to_string()])?;
+        if !self.renew()? {
+            return Err(RUNNING.to_string());
+        }
+        let ((stop, stopped), marker) = (channel(), self.clone());
+        let thread = thread::spawn(move || {
+            let interval = Duration::from_secs(LEASE / 10);
+            while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+                _ = marker.renew(); // the end notices if the lease was lost
+            }
+        });
+        Ok(Marked(self, stop, thread))
+    }
+
+    /// Returns whether this process still has the lease.
+    fn renew(&self) -> Result<bool, String> {
+        let (own, lease) = (&self.own, &LEASE.to_string());
+        if self.ask(&["SET", &self.running, own, "IFEQ", own, "EX", lease])? == Some(Value::Nil) {
+            return Ok(false);
+        }
+        self.ask(&["SET", &self.incomplete, "incomplete", "EX", INCOMPLETE]).map(|_| true)
+    }
+
+    /// Returns `None` if the user may not use the key.
+    fn ask(&self, words: &[&str]) -> Result<Option<Value>, String> {
+        let command = redis::cmd(words[0]).arg(&words[1..]).take();
+        let replies = pages::all(&mut way::connect_to_any(&self.cluster, PATIENCE)?, [command]);
+        match replies.and_then(|mut replies| replies.remove(0).extract_error()) {
+            Ok(reply) => Ok(Some(reply)),
+            Err(error) if error.code() == Some("NOPERM") => Ok(None),
+            Err(error) => Err(explain(&error)),
+        }
+    }
+}
+
+impl Marked {
+    /// Ends the lease, and removes the mark if all was written under it.
+    pub fn end(self, written: Result<(), String>) -> Result<(), String> {
+        let Marked(marker, stop, thread) = self;
+        drop(stop);
+        _ = thread.join(); // its panic would show as a lost lease
+        let has_lease = marker.renew();
+        let keys = written.is_ok().then_some(&marker.incomplete).into_iter();
+        let mut keys = keys.chain([&marker.running]);
+        let removed = match has_lease {
+            Ok(true) => keys.try_for_each(|key| marker.ask(&["DEL", key]).map(drop)),
+            Ok(false) => Err("it was held up, and another restore may have run".to_string()),
+            Err(why) => Err(why),
+        };
+        written.and(removed)
+    }
+}
