@@ -4,7 +4,7 @@
 //! that the release wrote, and whose nodes were all killed under load. `upgrade/make.py` made them,
 //! and describes what is in them.
 
-use crate::harness::{Cluster, Protocol, Setup, answer, output, run};
+use crate::harness::{Cluster, Protocol, Setup, answer, eventually, output, run};
 use chainring_runtime::store::FORMAT;
 use chainring_runtime::transport::WIRE_VERSION;
 use redis::Value;
@@ -261,10 +261,11 @@ fn two_chains_of_format_7_open_whole_in_the_middle_of_a_move() {
     let expected: Content = expected.map(|(key, mut may)| (key, may.remove(0))).collect();
     let keys: Vec<_> = expected.keys().cloned().collect();
     assert!(keys.len() > 100 && content(&cluster, 0, &keys) == expected);
-    cluster.until_healthy();
-    assert!(cluster.operate("chains").unwrap().contains("keys copied"));
-    cluster.operate("chains cancel").unwrap();
-    cluster.move_keys(2, "--all");
+    eventually("the move ends", || {
+        cluster.operate("chains").unwrap().contains("prefix \"settled:\": chain 2")
+    });
+    assert!(content(&cluster, 1, &keys) == expected);
+    cluster.move_keys(1, "--all");
     assert!(content(&cluster, 0, &keys) == expected);
 }
 
