@@ -34,7 +34,8 @@ impl<'a> Listener<'a> {
                 Value::Push { kind, data } if kind != PushKind::Subscribe => self.pushes.push(data),
                 reply if is_refusal(&reply) => return None,
                 Value::ServerError(error) => {
-                    if error.code() != "UNKNOWN" {
+                    // A node that is cut off says the latter to a `PING`.
+                    if !["UNKNOWN", "MASTERDOWN"].contains(&error.code()) {
                         self.shared.complain(sent.node, command, &format!("{error:?}"));
                     }
                     return None;
