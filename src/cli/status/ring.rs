@@ -669,19 +669,6 @@ ring, epoch 7 (joint): 2 members, 3 replicas per key, 257 ranges
     }
 
     #[test]
-    fn a_replica_that_has_found_missed_writes_is_not_healthy_until_it_has_compared_all() {
-        let verdict = |copied, compared_ms_ago| {
-            let mut all = [1, 2, 3].map(|node| status(node, &[], "wait"));
-            let copies = RingCopiesStatus { copied, compared_ms_ago, ..Default::default() };
-            all[1].as_mut().expect("an answer").replica.copies = copies;
-            RingReport::of(&ring_of_three(), &all).verdict(&Absences::default()).to_string()
-        };
-        assert!(verdict(5, None).contains("node 2 is copying what it missed"));
-        assert!(verdict(5, Some(1)).starts_with("HEALTHY"));
-        assert!(verdict(0, None).starts_with("HEALTHY"));
-    }
-
-    #[test]
     fn a_forgotten_member_is_missed_before_it_is_suspected() {
         let cluster = ring_of_three();
         let mut all = [1, 2, 3].map(|node| status(node, &[], "wait"));

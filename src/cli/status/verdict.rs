@@ -13,7 +13,6 @@ use super::ring::{self, NodeOfRing, RingReport};
 use super::words::{nodes, note};
 use crate::cli::common::plural::count;
 use chainring::config::Cluster;
-use chainring::status::RingCopiesStatus;
 use chainring::status::nearly_full;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -394,11 +393,6 @@ impl RingReport {
                 count(self.copies_missing, "copy of a key is", "copies of keys are") + " missing",
             );
         }
-        // Its count of missing copies covers only the keys that it has compared so far.
-        let catches_up = |it: &RingCopiesStatus| it.compared_ms_ago.is_none() && it.copied > 0;
-        let late = self.nodes.iter().filter(|place| place.copies.as_ref().is_some_and(catches_up));
-        let late = late.filter_map(|place| place.node).collect();
-        notes.extend(note(&late, "is copying what it missed", "are copying what they missed"));
         notes.extend(self.links.notes());
         if !deciding.is_enough() {
             // Reads and writes go on: coordinators are needed only to change the ring's members.
