@@ -45,7 +45,7 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
     }
     if !is_down_and_empty(&status, chain - 1) {
         settle(cluster)?;
-        // A chain or a node may have been added meanwhile, here and at each step below.
+        // Ask again, since a chain may have been added during the move.
         begin(file, *chain)?;
         let (node, _) = chains::status(cluster).map_err(Refusal::why)?;
         let closed = chains::ask::<()>(cluster, node, command("CLOSECHAIN").arg(chain));

@@ -14,8 +14,9 @@ use std::time::{Duration, Instant};
 const PATIENCE: Duration = Duration::from_secs(8);
 
 /// The warning for a chain that continues from older data while another one is down.
-pub const OLD_PLACEMENT: &str = "Another chain does not answer. Start it first if you can: until \
-    then, keys that have moved to it since this data are served here, and writes to them are LOST.";
+pub const OLD_PLACEMENT: &str = "Another chain does not answer: start it first if you can. If keys \
+    have moved to it after this copy was made, they are served here until it answers, and writes \
+    to them are LOST.";
 
 /// Why a node has not carried out a subcommand of `CHAINRING`.
 pub enum Refusal {

@@ -16,10 +16,10 @@ const LIFETIME: u64 = 120;
 /// How many backups in a row may fail, since faults and moves end them. Writes get as long.
 const PATIENCE: u32 = 4;
 
-/// The least time that counts for each of them, in a short soak.
+/// The least time that each of those backups gets, even in a short soak.
 const SHORTEST: Duration = Duration::from_secs(5);
 
-/// Runs one of the clients until the run ends. It complains if it never succeeds, or not for long.
+/// Runs one of the clients until the run ends. It complains if it keeps failing.
 pub fn run(mut session: Session<'_>, place: u32, has_collections: bool) {
     let (shared, start, mut succeeded) = (session.shared, Instant::now(), None);
     let is_overdue = |succeeded: Option<Instant>| {

@@ -34,7 +34,7 @@ impl<'a> Listener<'a> {
                 Value::Push { kind, data } if kind != PushKind::Subscribe => self.pushes.push(data),
                 reply if is_refusal(&reply) => return None,
                 Value::ServerError(error) => {
-                    // A node that is cut off says the latter to a `PING`.
+                    // A node that is cut off answers `PING` with `MASTERDOWN`.
                     if !["UNKNOWN", "MASTERDOWN"].contains(&error.code()) {
                         self.shared.complain(sent.node, command, &format!("{error:?}"));
                     }

@@ -145,7 +145,7 @@ pub fn judge(history: &[(Sent, Op)]) -> Finding {
     Finding {
         summary: format!("beside {moves} moves, {scans} scans and {backups} backups missed no key"),
         violations,
-        gap: counts.contains(&0).then_some("no move, no scan or no backup has ended"),
+        gap: counts.contains(&0).then_some("a move, a scan and a backup must each succeed once"),
     }
 }
 
