@@ -41,7 +41,7 @@ static FIXTURE: LazyLock<Fixture> = LazyLock::new(|| {
     let mut store = journal.load(0).unwrap().unwrap();
     for number in 1..4 {
         if number == 3 {
-            journal.upgrade().allow_references();
+            journal.upgrade().request();
         }
         store.put(Key(vec![number]), "value".into());
         store.delete(&Key(vec![number - 1]));
