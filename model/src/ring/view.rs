@@ -9,7 +9,7 @@
 //! | from | to | when |
 //! |---|---|---|
 //! | stable(A) | joint(A, B) | a node leaves or joins |
-//! | joint(A, B) | joint(A, C) | a node of B leaves |
+//! | joint(A, B) | joint(A, C) | a node of B leaves, or one of A returns |
 //! | joint(A, B) | stable(A) | the change is no longer needed |
 //! | joint(A, B) | stable(B) | every newcomer has reported *in that epoch* that it has fetched |
 //! | any | joint(A, B) without some of A | an operator has asked for it: see below |
@@ -43,7 +43,8 @@
 //!
 //! A member that fails and recovers does not stop its own removal: its replacement is under way,
 //! and going back and forth with every suspicion would never end. It asks to join when it is out.
-//! (Only if another member departs meanwhile may the next view take it in again.)
+//! The next view takes it in again only if another member departs meanwhile, or if some range has
+//! lost most of its replicas. That range would otherwise stay unavailable until it was copied.
 //!
 //! # Force-removal
 //!

@@ -3,7 +3,7 @@
 use super::{Report, View};
 use crate::coordinator;
 use crate::ring::encoding::{self, Reported};
-use crate::ring::place::Ring;
+use crate::ring::place::{Ring, is_majority};
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,6 +33,13 @@ impl View {
     fn min_members(&self, leaves: bool) -> usize {
         let (members, replicas) = (self.old.members().len(), usize::from(self.old.replicas));
         if members >= replicas { replicas } else { (members - usize::from(leaves)).max(1) }
+    }
+
+    /// Tells whether some range has no majority in the new ring until a newcomer has fetched it.
+    fn needs_newcomers(&self) -> bool {
+        self.spans().iter().any(|span| {
+            !is_majority(&self.new.replicas(span.upto), |id| !self.must_fetch(span.upto, id))
+        })
     }
 
     /// Returns the next view, with `new` as its target ring and `lost` as force-removed.
@@ -174,8 +181,9 @@ impl coordinator::View for View {
         let departs = |id: &Id| gone.contains(id) || leaving.contains(id);
         let may_join = |id: &Id| !departs(id) && !self.new.has(*id) && !self.lost.contains(id);
         let waits_for_gone = || self.newcomers().iter().any(|id| gone.contains(id));
-        let joiner = joining.into_iter().find(may_join);
-        let joiner = joiner.filter(|_| self.is_stable() || waits_for_gone());
+        let is_needed = |id: &Id| self.old.has(*id) && self.needs_newcomers();
+        let has_turn = |id: &Id| self.is_stable() || waits_for_gone() || is_needed(id);
+        let joiner = joining.into_iter().find(|id| may_join(id) && has_turn(id));
         if joiner.is_none() && !self.new.tokens.values().any(departs) {
             return None;
         }

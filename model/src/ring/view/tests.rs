@@ -342,7 +342,20 @@ fn a_node_that_is_gone_or_has_joined_keeps_no_other_from_joining() {
 #[test]
 fn a_member_that_comes_back_does_not_stop_its_removal() {
     let joint = next(&View::stable(1, ring(0..4)), [gone([3])]).expect("a joint view");
-    assert_eq!(next(&joint, [gone([])]), None);
+    assert_eq!(next(&joint, [gone([]), (3, Report::Join)]), None);
+}
+
+#[test]
+fn members_that_come_back_are_kept_where_a_range_has_lost_its_majority() {
+    let stable = View::stable(1, ring(1..6));
+    let joint = next(&stable, [gone([4, 5])]).expect("a joint view");
+    assert_eq!(next(&joint, [gone([4, 5]), (4, Report::Join)]), None);
+    assert_eq!(next(&joint, [gone([]), (0, Report::Join)]), None);
+    assert_eq!(next(&joint, [gone([]), (4, Report::Join)]), Some(View::stable(3, stable.old)));
+
+    let one_back = next(&joint, [gone([5]), (0, Report::Join), (4, Report::Join)]);
+    assert_eq!(members(one_back.clone()), Some((ids(1..6), ids(1..5))));
+    assert_eq!(next(&one_back.expect("a joint view"), [gone([]), (5, Report::Join)]), None);
 }
 
 #[test]
