@@ -232,8 +232,9 @@ pub struct CoordinatorState<V, R, S> {
     pub suspects: BTreeSet<Id>,
     /// Each sender's newest report that is still relevant to the next view.
     pub reports: BTreeMap<Id, R>,
-    /// The rejoin backoff of each dropped learner: its number of consecutive failed attempts, and
-    /// the number of its join requests that are still to be ignored.
+    /// The rejoin backoff of each node: its number of consecutive failed attempts, and the number
+    /// of its messages that are still awaited. Those are requests to join while it is outside the
+    /// view, and heartbeats until its failures are forgotten while it is a member.
     pub failed: BTreeMap<Id, (u32, u32)>,
     /// For each removed member that some coordinator cannot hear from: that coordinator, and the
     /// number of the member's join requests ignored since the coordinator's last `Unheard` notice.

@@ -38,6 +38,10 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         let was_suspected = state.suspects.remove(&src);
         state.reports.retain(|_, report| !V::is_urgent(report)); // no need to re-bootstrap
         let left_out = state.doubt.left_out.remove(&src);
+        if left_out == Some(boot) {
+            self.note_returned(state, src);
+        }
+        self.forgive(state, src);
         if was_suspected && before == Some(boot) || left_out == Some(boot) {
             self.doubt(state);
         } else {

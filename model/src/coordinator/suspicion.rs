@@ -53,7 +53,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         if !is_urgent && self.has_to_wait(id, state, src, out) {
             return;
         }
-        if let Some((_, pause @ 1..)) = state.failed.get_mut(&src).filter(|_| !is_urgent) {
+        let may_wait = !is_urgent && !state.decided.members().contains(&src);
+        if let Some((_, pause @ 1..)) = state.failed.get_mut(&src).filter(|_| may_wait) {
             *pause -= 1;
             return;
         }
@@ -100,16 +101,31 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.propose(id, state, out);
     }
 
-    /// Doubles the rejoin delay of a learner that `view` drops, and clears that of a new member.
+    /// Doubles the rejoin delay of a learner that `view` drops, and of a member that it removes
+    /// soon after an earlier failure.
     pub(super) fn note_failed(&self, state: &mut StateOf<V, S>, view: &V) {
-        let (members, learners) = (view.members(), view.on_probation());
-        state.failed.retain(|id, _| !members.contains(id) || learners.contains(id));
-        for learner in state.decided.on_probation() {
-            if !members.contains(&learner) && self.timeouts.pause > 0 {
-                let (times, pause) = state.failed.entry(learner).or_default();
+        let (members, learners) = (view.members(), state.decided.on_probation());
+        for id in state.decided.members().into_iter().filter(|id| !members.contains(id)) {
+            if learners.contains(&id) && self.timeouts.pause > 0 || state.failed.contains_key(&id) {
+                let (times, pause) = state.failed.entry(id).or_default();
                 *pause = self.timeouts.pause << (*times).min(6);
                 *times = times.saturating_add(1);
             }
+        }
+    }
+
+    /// Notes that a node which was removed while it ran has returned. Its removal before it has
+    /// sent [`STABLE_HEARTBEATS`] more heartbeats counts as a failed attempt to join.
+    pub(super) fn note_returned(&self, state: &mut StateOf<V, S>, id: Id) {
+        state.failed.entry(id).or_default().1 = STABLE_HEARTBEATS as u32;
+    }
+
+    /// Counts a heartbeat of a full member, and forgets its failures after enough of them.
+    pub(super) fn forgive(&self, state: &mut StateOf<V, S>, id: Id) {
+        match state.failed.get_mut(&id) {
+            _ if !state.decided.leased().contains(&id) => {}
+            Some((_, heartbeats @ 1..)) => *heartbeats -= 1,
+            _ => drop(state.failed.remove(&id)),
         }
     }
 

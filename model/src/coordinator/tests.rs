@@ -165,7 +165,7 @@ fn proposers_that_disagree_do_not_keep_grants_alive() {
     assert_eq!([members[0], stays, members[1]].map(is_granted), [false, true, false]);
 }
 
-/// A learner waits longer to rejoin each time it is dropped. Becoming a member resets the delay.
+/// A learner waits longer to rejoin each time it is dropped. A member's heartbeat resets the delay.
 #[test]
 fn a_learner_that_keeps_failing_waits_longer_each_time() {
     let (this, member, newcomer) = (Id::from(0), Id::from(1), Id::from(2));
@@ -196,6 +196,8 @@ fn a_learner_that_keeps_failing_waits_longer_each_time() {
     let ready = Msg::Report(Report::Ready { since: state.decided.epoch });
     coordinator.receive(this, &mut state, member, ready, &mut Out::new());
     assert_eq!(state.decided.chain, [member, newcomer]);
+    let alive = heartbeat(1, state.decided.epoch);
+    coordinator.receive(this, &mut state, newcomer, alive, &mut Out::new());
     assert!(state.failed.is_empty());
 }
 

@@ -54,9 +54,10 @@ pub struct Timeouts {
     /// Maximum number of doublings of the suspicion timeout. Each false suspicion adds one, and
     /// each stable period removes one.
     pub doublings: u32,
-    /// Number of join requests to ignore from a learner that was dropped. It doubles with each
-    /// failure, up to 64-fold. The same base number is ignored from a node that another coordinator
-    /// cannot hear from. Requests arrive as often as heartbeats. 0 turns off both delays.
+    /// Number of join requests to ignore from a learner that was dropped, or from a live member
+    /// that was removed twice in a short time. It doubles with each failure, up to 64-fold. The
+    /// same base number is ignored from a node that another coordinator cannot hear from. Requests
+    /// arrive as often as heartbeats. 0 turns off both delays.
     pub pause: u32,
     /// Delay of [`Timer::GiveUp`]; with `None`, lost nodes are never force-removed automatically.
     pub give_up: Option<Duration>,

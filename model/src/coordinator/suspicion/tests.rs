@@ -139,6 +139,34 @@ fn without_pause_and_doublings_nothing_is_left_of_a_dropped_learner() {
     assert_eq!(this.state, solo(coordinator, 0, view(2, &ALL)).state);
 }
 
+/// Each round removes the node, counts its ignored requests, and lets it join and stay for a while.
+#[test]
+fn a_live_member_that_is_removed_again_and_again_waits_longer_each_time() {
+    let mut this = coordinator(1, &[HEAD, NEWCOMER]);
+    let (mut epoch, mut n) = (1, STARTUP_HEARTBEATS + 1);
+    this.hears(NEWCOMER, heartbeat(n, epoch));
+    let long = STABLE_HEARTBEATS + 1;
+    for (ignored, heartbeats) in [(0, 1), (20, 1), (40, long - 1), (80, long), (0, 1), (20, 1)] {
+        this.hears(0, install(view(epoch + 1, &[HEAD])));
+        let is_heeded = |_: &usize| {
+            this.hears(NEWCOMER, JOIN);
+            known(&this).reports.contains_key(&NEWCOMER.into())
+        };
+        assert_eq!((0..200).find(is_heeded), Some(ignored));
+        this.hears(0, install(teaching(epoch + 2, &[HEAD])));
+        for _ in 0..2 * long {
+            n += 1;
+            this.hears(NEWCOMER, heartbeat(n, epoch + 2));
+        }
+        epoch += 3;
+        this.hears(0, install(view(epoch, &[HEAD, NEWCOMER])));
+        for _ in 0..heartbeats {
+            n += 1;
+            this.hears(NEWCOMER, heartbeat(n, epoch));
+        }
+    }
+}
+
 #[test]
 fn coordinators_suspect_one_after_the_other() {
     let Timeouts { suspect: silence, stagger, .. } = Timeouts::default();
