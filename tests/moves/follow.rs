@@ -96,6 +96,27 @@ fn a_lagging_replica_in_place_of_the_source_deletes_nothing() {
 }
 
 #[test]
+fn a_key_that_is_renewed_while_the_source_lags_does_not_expire() {
+    let Some((mut redis, cluster)) = set_up("1") else { return };
+    let (connection, mut replica) = (&mut cluster.connect(0), source(&cluster));
+    write(&mut replica, &[&format!("REPLICAOF 127.0.0.1 {}", redis.address.port())]);
+    write(&mut redis, &["SET first 1"]);
+    eventually("the replica has the key", || replica.ask::<u64>("EXISTS first") == Ok(1));
+    let _import = Import::start(&replica, &cluster, "--follow").says("Caught up");
+    write(&mut redis, &["MULTI", "SET session 1 EX 3", "SET timer 1 EX 6", "EXEC", "WAIT 1 0"]);
+    write(&mut replica, &["CLIENT PAUSE 600000 WRITE"]);
+    assert_eq!(redis.ask::<u64>("PERSIST session"), Ok(1));
+    eventually("the first deadline is long past", || {
+        write(&mut redis, &["INCR traffic"]);
+        redis.ask::<u64>("EXISTS timer") == Ok(0)
+    });
+    write(&mut replica, &["CLIENT UNPAUSE"]);
+    write(&mut redis, &["SET last 1"]);
+    eventually("the cluster has caught up", || ask::<u64>(connection, "EXISTS last") == 1);
+    assert_eq!(ask::<i64>(connection, "TTL session"), -1);
+}
+
+#[test]
 fn a_flush_empties_all_chains_or_none() {
     let Some((mut redis, cluster)) = set_up("2") else { return };
     let import = Import::start(&redis, &cluster, "--follow").says("Caught up");

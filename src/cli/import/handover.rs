@@ -1,7 +1,7 @@
 //! The last check of a live move: that the cluster has the source's data, and that this stays so.
 
 use super::check;
-use super::lag::Lag;
+use super::lag::{DEPTH, Lag};
 use super::replica::Place;
 use super::target::Target;
 use crate::cli::common::keys::DATABASES;
@@ -18,9 +18,6 @@ const SETTLING: Duration = Duration::from_secs(5);
 
 /// A replica that has left the source this recently may have been promoted.
 const RECENT: Duration = Duration::from_secs(60);
-
-/// The most servers on the way from the source to its primary.
-const DEPTH: usize = 4;
 
 /// What the importer has seen of the source.
 #[derive(Default)]

@@ -8,14 +8,18 @@ use std::time::{Duration, Instant, SystemTime};
 /// The most samples that wait. Beyond that the newest replaces the one before it.
 const SAMPLES: usize = 10_000;
 
-/// Allows for a source that is itself a replica, and for one that does not tell its time.
+/// The most servers on the way from the source to its primary.
+pub const DEPTH: usize = 4;
+
+/// Allows for a server that does not tell its time.
 const MARGIN_MS: i64 = 1000;
 
 /// The end of the log at one moment.
 #[derive(Clone, Copy)]
 pub struct Sample {
     pub taken: Instant,
-    /// By the source's clock, in ms since 1970.
+    /// A time before which the primary wrote nothing beyond `offset`, by its clock and in ms since
+    /// 1970. It is 0 if none is known.
     pub time: i64,
     pub offset: u64,
 }
@@ -23,6 +27,8 @@ pub struct Sample {
 pub struct Lag {
     /// The source at the newest sample.
     pub server: Server,
+    /// The source's primary, if the source is a replica and the primary answers.
+    primary: Option<Primary>,
     /// The samples that the cluster has not reached.
     ahead: VecDeque<Sample>,
     /// The newest sample that the cluster has reached.
@@ -33,32 +39,22 @@ pub struct Lag {
 
 impl Lag {
     pub fn new(source: &Source) -> Result<Lag, String> {
-        Ok(Lag {
-            server: Server::connect(source.clone())?,
-            ahead: VecDeque::new(),
-            reached: None,
-            is_shutting_down: false,
-        })
+        let server = Server::connect(source.clone())?;
+        let primary = Primary::of(&server);
+        Ok(Lag { server, primary, ahead: VecDeque::new(), reached: None, is_shutting_down: false })
     }
 
     /// Asks the source where the log `id` ends.
     pub fn sample(&mut self, id: &str) -> Result<(), String> {
-        let taken = Instant::now();
-        let own = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |it| it.as_micros() as u64);
-        self.server.refresh()?;
-        let server = &self.server;
-        self.is_shutting_down = server.field("shutdown_in_milliseconds").is_some();
-        let has = |name, value| server.field(name).as_deref() == Some(value);
-        let is_same = has("master_replid", id) && !has("master_link_status", "down");
-        let offset = server.number("master_repl_offset").filter(|_| is_same);
-        let offset = offset.ok_or("the source has failed over, or has lost its primary")?;
-        // A replica's log ends when it has last heard its primary.
-        let silence = server.number("master_last_io_seconds_ago").unwrap_or(0).saturating_mul(1000);
-        let time =
-            (server.number("server_time_usec").unwrap_or(own) / 1000).saturating_sub(silence);
-        let time = time as i64 - MARGIN_MS;
+        self.primary = self.primary.take().and_then(|primary| primary.sample(id));
+        let mut sample = end_of_log(&mut self.server, id)?;
+        self.is_shutting_down = self.server.field("shutdown_in_milliseconds").is_some();
+        // A replica does not know how far it is behind.
+        if self.server.primary().is_some() {
+            sample.time = self.primary.as_mut().map_or(0, |it| it.time_at(sample.offset));
+        }
         self.ahead.truncate(SAMPLES);
-        self.ahead.push_back(Sample { taken, time, offset });
+        self.ahead.push_back(sample);
         Ok(())
     }
 
@@ -70,4 +66,48 @@ impl Lag {
         let bytes = self.ahead.back().map_or(0, |newest| newest.offset.saturating_sub(offset));
         (bytes, self.ahead.front().map_or(Duration::ZERO, |oldest| oldest.taken.elapsed()))
     }
+}
+
+/// The server that writes a replica's log.
+struct Primary {
+    server: Server,
+    /// The samples that the replica has not reached.
+    ahead: VecDeque<Sample>,
+    /// The time of the newest sample that it has reached.
+    time: i64,
+}
+
+impl Primary {
+    fn of(replica: &Server) -> Option<Primary> {
+        let above = |it: &Server| Server::connect(it.source.at(&it.primary()?)).ok();
+        let mut servers = std::iter::successors(above(replica), above).take(DEPTH);
+        let server = servers.find(|server| server.primary().is_none())?;
+        Some(Primary { server, ahead: VecDeque::new(), time: 0 })
+    }
+
+    fn sample(mut self, id: &str) -> Option<Primary> {
+        self.ahead.truncate(SAMPLES);
+        self.ahead.push_back(end_of_log(&mut self.server, id).ok()?);
+        self.server.primary().is_none().then_some(self)
+    }
+
+    fn time_at(&mut self, offset: u64) -> i64 {
+        while let Some(sample) = self.ahead.front().filter(|sample| sample.offset <= offset) {
+            self.time = sample.time;
+            self.ahead.pop_front();
+        }
+        self.time
+    }
+}
+
+fn end_of_log(server: &mut Server, id: &str) -> Result<Sample, String> {
+    let taken = Instant::now();
+    let own = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |it| it.as_micros() as u64);
+    server.refresh()?;
+    let has = |name, value| server.field(name).as_deref() == Some(value);
+    let is_same = has("master_replid", id) && !has("master_link_status", "down");
+    let offset = server.number("master_repl_offset").filter(|_| is_same);
+    let offset = offset.ok_or("the source has failed over, or has lost its primary")?;
+    let time = (server.number("server_time_usec").unwrap_or(own) / 1000) as i64 - MARGIN_MS;
+    Ok(Sample { taken, time, offset })
 }
