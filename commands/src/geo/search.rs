@@ -3,7 +3,7 @@
 use super::grid::{Point, Shape};
 use super::positions::{self, coordinates, distance, parse_point, position, unit};
 use crate::args::{integer, is, parse_float, shown};
-use crate::context::Context;
+use crate::context::{Context, Writer};
 use crate::error::{Error, Result};
 use crate::nested;
 use crate::notify::Class;
@@ -218,6 +218,11 @@ impl<'a> Query<'a> {
         if self.is_descending.is_some() || (self.count.is_some() && !self.takes_any) {
             let sign = if self.is_descending == Some(true) { -1.0 } else { 1.0 };
             found.sort_by(|a, b| (sign * a.distance).total_cmp(&(sign * b.distance)));
+            let cuts_a_tie =
+                found.get(count).is_some_and(|it| it.distance == found[count - 1].distance);
+            if cuts_a_tie && matches!(context.writer, Writer::Import(_)) {
+                return Err(Error::fixed("ERR the source's order of equal distances is unknown"));
+            }
         }
         found.truncate(count);
         Ok(found)

@@ -262,6 +262,17 @@ fn at_level_2_the_first_write_of_a_client_ends_the_import() {
 }
 
 #[test]
+fn a_count_that_cuts_through_equal_distances_is_named() {
+    let unknown = r#"["GEORADIUS g: ERR the source\'s order of equal distances is unknown"]"#;
+    begun().check(&[
+        ("IMPORT APPLY k a b 0 0 11 GEOADD g 1 1 a 1 1 b 1 1.1 c", "[]"),
+        ("IMPORT APPLY k b c 0 0 10 GEORADIUS g 1 1 99 km COUNT 1 STORE m", unknown),
+        ("IMPORT APPLY k c d 0 0 10 GEORADIUS g 1 1 99 km COUNT 2 STORE m", "[]"),
+        ("ZRANGE m 0 -1", r#"["a", "b"]"#),
+    ]);
+}
+
+#[test]
 fn a_late_deadline_of_a_field_is_lowered_and_an_open_order_is_named() {
     let unknown = r#"["SORT l: ERR the source\'s order of equal ALPHA weights is unknown"]"#;
     begun().check(&[
