@@ -265,6 +265,15 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         matches!(&self.layers.origin, Origin::Disk { base, .. } if base.is_too_old())
     }
 
+    /// Makes this snapshot [too old](Self::is_too_old) at another size than 1 GiB. Of snapshots of
+    /// one commit, the highest size counts.
+    #[doc(hidden)]
+    pub fn limit_replaced_rows(&self, bytes: usize) {
+        if let Origin::Disk { base, .. } = &self.layers.origin {
+            base.limit_undo(bytes);
+        }
+    }
+
     /// Returns all keys and rows as bytes, in ascending key order.
     ///
     /// The iterator reads in chunks, and is not affected by later commits.

@@ -67,6 +67,8 @@ struct Slot {
     /// commit.
     rebased_to: AtomicU64,
     undo_bytes: AtomicUsize,
+    /// The highest limit on `undo_bytes` that a reader has asked for, or 0.
+    undo_limit: AtomicUsize,
     /// Whether the snapshot's undo map would exceed its size limit. If so, the read transaction is
     /// no longer moved to newer commits.
     is_too_old: AtomicBool,
@@ -229,8 +231,8 @@ impl Engine {
     }
 
     /// Moves long-lived snapshots to the newest commit, so that LMDB can reuse the pages that their
-    /// transactions pin. Each snapshot keeps up to `limit` bytes of replaced rows in its undo map
-    /// instead.
+    /// transactions pin. Each snapshot keeps replaced rows in its undo map instead: up to `limit`
+    /// bytes, unless it has a limit of its own.
     ///
     /// The last commit in `recent` must be fully written. Snapshots that are only one commit behind
     /// are skipped, because an actor's own store handle often lags that far.
@@ -240,7 +242,8 @@ impl Engine {
             if slot.stamp >= newest.from || slot.is_too_old.load(Ordering::Relaxed) {
                 continue;
             }
-            if !slot.extend_undo(recent, limit)? {
+            let own = slot.undo_limit.load(Ordering::Relaxed);
+            if !slot.extend_undo(recent, if own > 0 { own } else { limit })? {
                 slot.is_too_old.store(true, Ordering::Relaxed);
             } else if let Some(view) = &mut *slot.write() {
                 let moved = self.view(Undo::new())?;
@@ -373,6 +376,10 @@ impl Published {
 impl Base {
     pub(super) fn path(&self) -> &Path {
         &self.engine.path
+    }
+
+    pub(super) fn limit_undo(&self, bytes: usize) {
+        self.slot.undo_limit.fetch_max(bytes, Ordering::Relaxed);
     }
 
     pub(super) fn is_too_old(&self) -> bool {

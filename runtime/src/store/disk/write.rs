@@ -301,6 +301,11 @@ mod tests {
 
     #[test]
     fn a_snapshot_beyond_the_undo_limit_is_too_old_and_stays_readable() {
+        grows_too_old(45_000, &[]);
+        grows_too_old(MAX_UNDO_BYTES, &[45_000, 15_000]);
+    }
+
+    fn grows_too_old(usual: usize, own: &[usize]) {
         let (dir, row) = (tempfile::tempdir().unwrap(), "x".repeat(10_000));
         let options = LmdbOptions { map_size: 1 << 20, ..LmdbOptions::default() };
         let fill =
@@ -308,10 +313,11 @@ mod tests {
         LmdbDisk::init(dir.path(), 1, "test", options, fill).unwrap();
         let mut disk = LmdbDisk::<Key, String>::open(dir.path(), 1, "test", options).unwrap();
         let (snapshot, mut store) = (disk.store(), disk.store());
+        own.iter().for_each(|bytes| snapshot.limit_replaced_rows(*bytes));
         for n in 0..8 {
             store.delete(&Key(n));
             disk.commit(store.clone()).unwrap();
-            assert!(disk.engine.rebase(&disk.recent, 45_000).is_ok());
+            assert!(disk.engine.rebase(&disk.recent, usual).is_ok());
             assert_eq!((snapshot.is_too_old(), store.is_too_old()), (n >= 4, false));
             assert!(n >= 4 || disk.recent.len() <= 2, "later writes stay in memory");
             assert!((0..8).all(|n| snapshot.get(&Key(n)).as_ref() == Some(&row)));

@@ -34,7 +34,8 @@ impl Executor {
                 chainring_runtime::allocator::release();
                 (answers, turn)
             });
-            // If the store has failed, the replica must meet that too, and end the node.
+            // The snapshot is too old, or the store has failed. The replica must meet such a
+            // failure too, and end the node.
             let Ok(done) = read.await else { return self.submit(request).await };
             let answers;
             (answers, turn) = done;

@@ -1,12 +1,16 @@
-//! A snapshot of a replica for a backup.
+//! A snapshot of a replica for a backup or a large read.
 
 use crate::node::chain::observe::{ReplicaMonitor, Snapshot};
+use chainring_commands::limits::Memory;
 use chainring_commands::{Bytes, Order, Row, Rows, Table};
 use chainring_model::chain::snapshot::Received;
 use chainring_model::chain::{self, Key};
 use chainring_model::store::Store;
 use chainring_model::{coordinator, kv};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
+
+/// The most bytes of replaced rows that a snapshot keeps in memory.
+const REPLACED_BYTES: usize = 1 << 30;
 
 /// Takes a snapshot that covers every write acknowledged before this call. `has_lease` says whether
 /// the replica now has a lease in the view of an epoch.
@@ -19,7 +23,51 @@ pub(super) async fn take(
     while !received.is_in(snapshot.committed, snapshot.last) {
         snapshot = monitor.snapshot().await?;
     }
+    snapshot.store.limit_replaced_rows(REPLACED_BYTES);
     Some(snapshot)
+}
+
+/// A snapshot for a large read. Once too many of its rows are replaced it unwinds, as a store does
+/// that cannot be read, and the replica runs the read.
+pub(super) struct Bounded(Box<Snapshot>);
+
+impl Bounded {
+    pub fn new(snapshot: Box<Snapshot>, memory: Memory) -> Self {
+        snapshot.store.limit_replaced_rows(REPLACED_BYTES.min(memory.checkpoint_bytes() / 4));
+        Bounded(snapshot)
+    }
+
+    fn rows(&self) -> &Snapshot {
+        if self.0.store.is_too_old() {
+            std::panic::resume_unwind(Box::new("the snapshot is too old"));
+        }
+        &self.0
+    }
+}
+
+impl Rows for Bounded {
+    fn get(&self, table: Table, key: &[u8]) -> Option<Row> {
+        self.rows().get(table, key)
+    }
+
+    fn get_with(&self, table: Table, key: &[u8], look: &mut dyn FnMut(u64, &[u8])) {
+        self.rows().get_with(table, key, look);
+    }
+
+    fn scan(
+        &self,
+        table: Table,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        order: Order,
+        limit: usize,
+    ) -> Vec<(Bytes, Row)> {
+        self.rows().scan(table, from, to, order, limit)
+    }
+
+    fn keys(&self) -> u64 {
+        self.rows().keys()
+    }
 }
 
 fn row_key(table: Table, key: &[u8]) -> Key {
