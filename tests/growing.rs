@@ -231,6 +231,18 @@ fn status_names_chains_whose_functions_differ() {
 }
 
 #[test]
+fn subscribers_that_may_lack_a_removed_chains_messages_are_closed() {
+    let cluster = grown(1);
+    cluster.move_keys(2, "--prefix b:");
+    let mut listener = subscriber(&cluster, 0, "subscribe news");
+    let script = "return redis.call('publish', 'news', 'hello')";
+    answer(|| redis::cmd("EVAL").arg((script, 1, "b:1")).exec(&mut cluster.connect(1)));
+    listener.hears("[message news hello]");
+    cluster.operate("chains remove 2").unwrap();
+    eventually("it is closed", || listener.try_ask("PING").is_none());
+}
+
+#[test]
 fn a_chain_that_never_ran_is_removed() {
     let mut cluster = Cluster::start(1);
     cluster.until_newest_level();

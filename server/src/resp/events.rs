@@ -22,7 +22,7 @@ use chainring_commands::move_state::{self, Ownership};
 use chainring_commands::shard_map::ShardMap;
 use chainring_commands::{CountReceivers, Message, decode_signal};
 use chainring_model::front::delivery::Member;
-use chainring_model::front::reader::Audience;
+use chainring_model::front::reader::{Audience, Phase};
 use chainring_model::kv::{Effects, Table};
 use chainring_runtime::clock::{BootClock, Clock};
 use compat::Census;
@@ -131,9 +131,16 @@ impl Events {
     }
 
     /// Records how many chains the cluster has now. A chain that is added later with the number of
-    /// a removed one is read only after a restart.
+    /// a removed one is read only after a restart. Resets the clients for which a removed chain was
+    /// read, since they may lack its last entries.
     pub(crate) fn set_chains(&self, count: usize) {
-        self.relay.get().inspect(|relay| _ = relay.chains.fetch_min(count, Relaxed));
+        let Some(relay) = self.relay.get() else { return };
+        let removed = count..relay.chains.fetch_min(count, Relaxed);
+        for feed in relay.feeds.iter().filter(|feed| removed.contains(&feed.chain)) {
+            if matches!(feed.reader.borrow().phase(), Phase::At(_)) {
+                self.reset(feed.audience);
+            }
+        }
     }
 
     /// Closes the subscribers, or empties the caches.

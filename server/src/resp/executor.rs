@@ -278,8 +278,8 @@ impl Executor {
         let submit = |executor: &Executor, request: &Request| {
             let (reply_to, answers) = oneshot::channel();
             let Request { chain, bytes, key, scripts, reads, is_persistent } = request.clone();
-            // Sending fails only at shutdown, when the batching task has ended. The reply channel
-            // is then dropped, which is handled below.
+            // Sending fails at shutdown, or if the chain is removed. The reply channel is then
+            // dropped, which is handled below.
             let _ = executor.0.queues[chain].send(Run {
                 bytes,
                 key,

@@ -45,12 +45,13 @@ struct Node {
 
 /// Starts the tasks that batch commands, delete expired keys, move keys and poll the replica.
 pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<()>) -> Executor {
-    let runs = context.clients.iter().map(|client| {
-        let (runs, gathered) = mpsc::unbounded_channel();
-        tasks.spawn(gather(client.clone(), gathered, Arc::clone(&context.activity)));
-        runs
-    });
-    let (node, queues) = (Node { context: Arc::clone(context) }, runs.collect());
+    let (queues, mut batchers): (_, Vec<_>) = (context.clients.iter())
+        .map(|client| {
+            let (runs, gathered) = mpsc::unbounded_channel();
+            (runs, tasks.spawn(gather(client.clone(), gathered, Arc::clone(&context.activity))))
+        })
+        .unzip();
+    let node = Node { context: Arc::clone(context) };
     let events = Arc::new(Events::default());
     let (listener, sizes) = (Arc::clone(&events), Arc::clone(context.registry.sizes()));
     let was_large = Arc::<AtomicBool>::default();
@@ -81,7 +82,10 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
         loop {
             look.tick().await;
             let is_alone = node.context.with_roster(|cluster| cluster.nodes.len() == 1);
-            events.set_chains(node.context.members.reached_chains());
+            let chains = node.context.members.reached_chains();
+            events.set_chains(chains);
+            // Fails the commands that wait for a removed chain. Some of them have no deadline.
+            batchers.drain(chains.min(batchers.len())..).for_each(|batcher| batcher.abort());
             events.poll(node.member(node.own()), is_alone);
         }
     });
@@ -216,8 +220,9 @@ impl Backend for Node {
             let monitor = self.context.registry.with_role(Role::Replica).next()?.status().monitor;
             let (rows, inputs) = (monitor.snapshot().await?, Arc::clone(&self.context.inputs));
             let index = rows.committed;
+            let rows = super::snapshot::Bounded::new(rows, self.context.members.memory);
             let read = move |run: &[u8]| {
-                inputs.for_snapshot(|it| read_with(it, run, &*rows, usize::MAX)).into()
+                inputs.for_snapshot(|it| read_with(it, run, &rows, usize::MAX)).into()
             };
             Some(ReadSnapshot { index, read: Box::new(read) })
         })
