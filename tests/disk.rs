@@ -5,6 +5,7 @@
 mod slow;
 
 use crate::harness::{self, Cluster, Process, Protocol, answer, eventually, has_tool, output};
+use crate::monitoring::field;
 use redis::Value;
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use std::fs;
@@ -236,4 +237,23 @@ fn while_a_disk_is_nearly_full_keys_are_read_and_deleted_through_every_node(prot
     limit(getrlimit(Resource::Fsize).current);
     eventually("there is room again", || ask(0, "SET d 4").is_ok());
     eventually("all is well", || cluster.words().starts_with("HEALTHY"));
+}
+
+#[test]
+fn a_nearly_full_node_takes_a_failed_ones_keys_only_when_it_has_room() {
+    let mut cluster = Cluster::of(Protocol::Ring, 4);
+    let pid = Pid::from_child(cluster.process(1).0);
+    let limit = |current| {
+        let limit = Rlimit { current, ..getrlimit(Resource::Fsize) };
+        prlimit(Some(pid), Resource::Fsize, limit).expect("a child");
+    };
+    limit(Some(200 << 20));
+    eventually("it is full", || cluster.words().contains("the disk of node 2 is"));
+    cluster.kill(3);
+    let shows = |node, name, value| field(&cluster, node, name).as_deref() == Some(value);
+    let has_all = |node| shows(node, "epoch", "2") && shows(node, "ranges_to_fetch", "0");
+    eventually("the others have fetched", || has_all(0) && has_all(2) && shows(1, "epoch", "2"));
+    assert!(!has_all(1));
+    limit(getrlimit(Resource::Fsize).current);
+    eventually("the ring is stable", || shows(1, "epoch", "3"));
 }

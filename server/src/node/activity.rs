@@ -27,6 +27,8 @@ pub(crate) struct Activity {
     pub is_cold: AtomicBool,
     /// Whether the replica's writes are held back for its journal.
     pub holds_writes: AtomicBool,
+    /// Whether the node's disk is nearly full.
+    pub is_full: AtomicBool,
     turns: AtomicU64,
     heard: Mutex<Heard>,
     named: Mutex<Named>,
@@ -49,6 +51,7 @@ impl Activity {
             lease_is_unknown,
             is_cold: AtomicBool::new(false),
             holds_writes: AtomicBool::new(false),
+            is_full: AtomicBool::new(false),
             turns: AtomicU64::new(0),
             heard,
             named,

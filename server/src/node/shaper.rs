@@ -116,6 +116,7 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
         if P::asks_for_lease(&sent.msg)
             && P::ignores(&self.activity.policy, state, sent.src, &sent.msg)
             || P::needs_level(&sent.msg).is_some_and(|level| self.level.get().in_use < level)
+            || P::adds_share(&sent.msg) && self.activity.is_full.load(Relaxed)
         {
             return None;
         }

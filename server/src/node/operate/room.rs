@@ -4,7 +4,8 @@
 //! equal size would stop them all, and then no key could be deleted. Each node therefore announces
 //! a nearly full disk to its peers, and all nodes refuse to add data while any member's disk is
 //! nearly full. Reads and deletes continue in the reserved space. The actors are not involved: a
-//! command that the server refuses never becomes an operation.
+//! command that the server refuses never becomes an operation, and to a ring's node that stops
+//! fetching, the dropped pages are lost messages.
 
 use super::greeting::DISK;
 use super::{Context, Operate};
@@ -15,6 +16,7 @@ use chainring_model::coordinator::View as _;
 use chainring_runtime::codec;
 use chainring_runtime::transport::Transport;
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
@@ -35,6 +37,7 @@ pub(crate) async fn watch_disks<P: Operate>(node: Arc<Context<P>>) {
     loop {
         ticks.tick().await;
         is_full = is_nearly_full(node.room.bytes(), is_full);
+        node.activity.is_full.store(is_full, Relaxed);
         node.greet(is_full, &mut announced);
         node.update_full_disks(is_full);
     }

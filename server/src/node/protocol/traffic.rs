@@ -64,6 +64,12 @@ pub(crate) trait Traffic: Protocol {
         None
     }
 
+    /// Returns whether a message brings a member the keys of another one. It is dropped while the
+    /// disk is nearly full, or one failed node would make others fail.
+    fn adds_share(_msg: &Self::Msg) -> bool {
+        false
+    }
+
     /// Lists what a replica will read for a message, if that is a client's request.
     fn needs(msg: &Self::Msg) -> Option<Needs<Self>>;
 

@@ -71,6 +71,10 @@ impl Traffic for RingProtocol {
         (rows > 0).then_some(Write { rows, bytes, may_be_lost })
     }
 
+    fn adds_share(msg: &Self::Msg) -> bool {
+        matches!(msg, Packet::Released(ring::Msg::Rows(_)))
+    }
+
     /// The first `PrepareKeys` makes a replica keep its promises in memory.
     fn needs_level(msg: &Self::Msg) -> Option<u32> {
         let Packet::Extension(msg @ Extension::PrepareKeys(_)) = msg else { return None };
