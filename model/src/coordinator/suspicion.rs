@@ -105,6 +105,11 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     /// soon after an earlier failure.
     pub(super) fn note_failed(&self, state: &mut StateOf<V, S>, view: &V) {
         let (members, learners) = (view.members(), state.decided.on_probation());
+        // A ring's members send no heartbeats, for which they could be forgiven.
+        let (watched, new) = (view.watched(), view.on_probation());
+        state
+            .failed
+            .retain(|id, _| !members.contains(id) || watched.contains(id) || new.contains(id));
         for id in state.decided.members().into_iter().filter(|id| !members.contains(id)) {
             if learners.contains(&id) && self.timeouts.pause > 0 || state.failed.contains_key(&id) {
                 let (times, pause) = state.failed.entry(id).or_default();

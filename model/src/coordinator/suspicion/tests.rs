@@ -294,3 +294,20 @@ fn the_give_up_timer_restarts_with_each_view_that_leaves_data_unserved() {
     this.hears(1, Msg::Install(Install { view }));
     assert_eq!(this.timer(&Timer::GiveUp), None);
 }
+
+#[test]
+fn a_ring_forgets_the_failures_of_a_newcomer_once_it_is_a_full_member() {
+    use crate::ring::{Nested, Ring, View};
+    let ring = |size: usize| Ring::of((10..10 + size).map(Id::from));
+    let view =
+        |epoch, old, new| View::joint(epoch, ring(old), ring(new)).decided_by(vec![0.into()]);
+    let mut store = Nested(crate::store::MapStore::default());
+    Coordinator::init(&mut store, view(1, 3, 4));
+    let coordinator = Coordinator::new(Vec::new(), Timeouts::default());
+    let mut this = crate::tests::Solo::start(coordinator.clone(), 0, store).state.expect("a state");
+    for (epoch, old, new, failures) in [(2, 3, 3, 1), (3, 3, 4, 1), (4, 4, 4, 0), (5, 3, 3, 0)] {
+        coordinator.note_failed(&mut this, &view(epoch, old, new));
+        this.decided = view(epoch, old, new);
+        assert_eq!(this.failed.len(), failures, "in epoch {epoch}");
+    }
+}
