@@ -6,7 +6,7 @@ use crate::harness::{Cluster, PATIENCE, chainring, eventually, has_tool, output}
 use chainring_client::{Tls, Way, connect_by};
 use std::fs;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 const NEW_KEY: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
 const LEAF: &str = "basicConstraints=critical,CA:FALSE\nsubjectAltName=IP:127.0.0.1\n";
@@ -144,12 +144,29 @@ fn the_command_line_has_a_client_certificate_of_its_own() {
         assert_eq!(ask(&cluster, &format!("{command} {flags}"), &[]).0, 0, "{command}");
     }
 
+    // A resumed session would outlive the certificate.
+    let connect = format!("s_client -connect {} -cert app.crt -key app.key", cluster.resp[0]);
+    let mut client = Command::new("openssl");
+    client.current_dir(&dir).args(connect.split(' ')).args(["-tls1_2", "-reconnect"]);
+    let said = String::from_utf8(output(client.stdin(Stdio::null())).stdout).unwrap();
+    assert_eq!((said.matches("New, TLS").count(), said.matches("Reused").count()), (6, 0));
+
     // An authority is revoked though the node's own certificate is broken at the same time.
     fs::write(dir.join("node.key"), "").unwrap();
     fs::copy(dir.join("other.crt"), dir.join("clients.crt")).unwrap();
     eventually("it is revoked", || ask(&cluster, "status", &variables).0 == 3);
     let foreign = format!("{HEALTHY} --tls-cert foreign.crt --tls-key foreign.key");
     assert_eq!(ask(&cluster, &foreign, &[]).0, 0);
+}
+
+#[test]
+fn a_missing_certificate_is_not_taken_for_a_running_node() {
+    let mut cluster = Cluster::start(3);
+    cluster.kill(2);
+    give_tls(&cluster, NODE);
+    eventually("the node is silent", || !ask(&cluster, "forget 3", &[]).1.contains("is running"));
+    let (code, said) = ask(&cluster, "forget 3", &[]);
+    assert!(code == 1 && said.contains("node.crt"), "{said}");
 }
 
 #[test]

@@ -139,15 +139,15 @@ fn is_lost(group: &Group<'_>, answering: &BTreeSet<Id>) -> Result<(), String> {
     if !group.has_majority() {
         group.refuse_if_heard(answering)?;
     }
-    let mut silent = cluster.nodes_of(group.chain).filter(|node| !group.live.contains(&node.id));
-    if let Some(node) =
-        silent.find(|it| answering.contains(&it.replica()) || is_running(cluster, it))
-    {
-        return Err(format!(
-            "node {} is running, and does not answer: `{} status` shows why. Nothing was changed",
-            node.id,
-            me()
-        ));
+    for node in cluster.nodes_of(group.chain).filter(|node| !group.live.contains(&node.id)) {
+        if answering.contains(&node.replica()) || is_running(cluster, node)? {
+            return Err(format!(
+                "node {} is running, and does not answer: `{} status` shows why. Nothing was \
+                 changed",
+                node.id,
+                me()
+            ));
+        }
     }
     let listed = cluster.nodes.iter().flat_map(|it| [it.replica(), it.coordinator_actor()]);
     if !answering.is_subset(&listed.collect()) {

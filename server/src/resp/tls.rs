@@ -326,7 +326,8 @@ fn decrypt(
                 // rustls never buffers more than this.
                 *held = (*held + bytes).min(MAX_READ_BYTES);
             }
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock && taken > 0 => break,
+            // A client that closes with unread session tickets resets the connection.
+            Err(_) if taken > 0 => break,
             Err(error) => return Err(error),
         }
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);

@@ -1,6 +1,7 @@
 //! Reads and changes the coordinators of a chain or of the ring.
 
 use crate::cli::common::failure::Cause;
+use crate::cli::common::way;
 use crate::cli::me;
 use crate::cli::status::{self, Chain, Coordinator, Report, RingReport};
 use chainring::config::{Cluster, NodeConfig, Protocol};
@@ -259,10 +260,12 @@ pub fn needs_coordinators(cluster: &Cluster, chain: u32) -> Result<(), String> {
     Err(format!("{} has no coordinators, so its members are fixed", cluster.name_of(chain)))
 }
 
-/// Whether a process of a node is there, even if it does not answer.
-pub fn is_running(cluster: &Cluster, node: &NodeConfig) -> bool {
+/// Whether a process of a node is there, even if it does not answer. Fails if this machine lacks
+/// the certificate or the password to ask with.
+pub fn is_running(cluster: &Cluster, node: &NodeConfig) -> Result<bool, String> {
+    way::to(cluster)?;
     let cause = status::probe::<Value>(cluster, node).err().map(|failure| failure.cause);
-    cause.is_none_or(|cause| cause == Cause::Silent || cause.is_refusal())
+    Ok(cause.is_none_or(|cause| cause == Cause::Silent || cause.is_refusal()))
 }
 
 /// The largest odd number up to this one, or 0.

@@ -21,7 +21,7 @@ const DECISION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Returns the node's chain or ring, if the node may be removed from it.
 pub fn check<'a>(change: &'a Change<'_>, node: &NodeConfig) -> Result<Group<'a>, String> {
     let cluster = &change.cluster;
-    if change.known.answers(node.id) || is_running(cluster, node) {
+    if change.known.answers(node.id) || is_running(cluster, node)? {
         return Err(explain_objection(Objection::Running, cluster, node));
     }
     let (answering, start) = (status::answering(cluster), Instant::now());

@@ -161,7 +161,13 @@ pub(super) fn configure(
     let config = config.with_safe_default_protocol_versions();
     let config = config.map_err(|error| format!("TLS cannot be set up: {error}"))?;
     let shown = Arc::new(SingleCertAndKey::from(Arc::clone(&identity.key)));
-    Ok(Arc::new(config.with_client_cert_verifier(Arc::clone(clients)).with_cert_resolver(shown)))
+    let mut config =
+        config.with_client_cert_verifier(Arc::clone(clients)).with_cert_resolver(shown);
+    if clients.offer_client_auth() {
+        // A resumed session would skip the check of a certificate that has expired since.
+        config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
+    }
+    Ok(Arc::new(config))
 }
 
 fn provider() -> Arc<CryptoProvider> {
