@@ -199,6 +199,9 @@ fn a_search_that_meets_a_bound_claims_nothing() {
     let large = "check chain --replicas 6 --clients 5 --crashes 3";
     let text = said(&words(&format!("{large} --max-time 1")), 2);
     assert!(text.contains("reached --max-time") && text.contains("\nINCOMPLETE"), "{text}");
+    let mutant = ["--mutant", "a restarted coordinator forgets its grants", "--max-memory", "1MB"];
+    let text = said(&[&words(large)[..], &mutant].concat(), 2);
+    assert!(text.contains("\nINCOMPLETE"), "{text}");
     let report = &json(&words(&format!("{large} --max-memory 1MB --json")))[0];
     assert_eq!(report["exhaustive"], false);
     assert_eq!(report["properties"][0]["finding"], "not judged (stopped)");

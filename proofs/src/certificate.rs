@@ -39,8 +39,10 @@
 //! # What it costs
 //!
 //! Verification is no faster than a search: it takes the same steps, on one thread per model. It
-//! only requires less trust. An *audit* saves time by checking all points but the fifth on a random
-//! sample of states. It has no set of all states in which to look up successors, so the certificate
+//! only requires less trust. An *audit* saves time by checking a random sample of states. It skips
+//! the fifth point, and does not notice a state that is listed twice.
+//!
+//! An audit has no set of all states in which to look up successors, so the certificate
 //! includes *marks*: a hash filter with 64 bits per state, in which each state sets one bit. An
 //! audit that meets a missing state detects it with probability 63/64. A forger could set the marks
 //! of hidden states, so an audit protects only against mistakes and changed code. (Full

@@ -181,7 +181,8 @@ pub fn run(args: &BenchArgs) -> Result<ExitCode, String> {
         }
         Some(Preset::Failover) => {
             let losses = Losses::run(Duration::from_secs_f64(5.0 * args.seconds), dir)?;
-            written.write(&losses, || Err(NO_PAGE.to_string()))
+            let done = written.write(&losses, || Err(NO_PAGE.to_string()));
+            losses.check().and(done)
         }
     }
 }

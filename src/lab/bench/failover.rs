@@ -43,6 +43,8 @@ pub struct Losses {
 
 #[derive(Debug, Serialize)]
 struct Case {
+    #[serde(skip)]
+    is_ours: bool,
     fault: Fault,
     store: String,
     /// Whether another machine took the writes in the end.
@@ -134,6 +136,14 @@ impl Losses {
         })?;
         Ok(Losses { seconds: length.as_secs_f64(), cases })
     }
+
+    /// Fails if the chain has lost an acknowledged write.
+    pub fn check(&self) -> Result<(), String> {
+        match self.cases.iter().find(|it| it.is_ours && it.jobs_lost + it.increments_lost > 0) {
+            Some(case) => Err(format!("{} has lost acknowledged writes", case.store)),
+            None => Ok(()),
+        }
+    }
 }
 
 impl Case {
@@ -172,6 +182,7 @@ impl Case {
         })?;
         let Acknowledged { jobs: pushed, counts } = &acknowledged;
         Ok(Case {
+            is_ours: contender == Contender::Chain,
             fault,
             store,
             failed_over: leader != 0,

@@ -111,6 +111,12 @@ enum Running {
 /// Maximum time until a started store serves.
 const START_TIME: Duration = Duration::from_secs(60);
 
+/// Maximum time until a removed node is a member again.
+const REJOIN_TIME: Duration = Duration::from_secs(20);
+
+/// How often a round is tried.
+const ATTEMPTS: usize = 5;
+
 impl System {
     /// Starts a Chainring cluster with its data in this directory.
     pub fn ours(
@@ -291,8 +297,39 @@ impl System {
         }
     }
 
-    /// Runs one round of a load, and returns its result.
+    /// Runs one round of a load, and returns its result. Repeats it if the members change.
     pub fn measure(&self, load: &Load) -> Result<Round, String> {
+        for _ in 0..ATTEMPTS {
+            let (epoch, round) = (self.complete_view()?, self.round(load)?);
+            if self.complete_view()? == epoch {
+                return Ok(round);
+            }
+        }
+        Err(format!("{}: its members changed in {ATTEMPTS} rounds in a row", self.name))
+    }
+
+    /// Waits until all nodes of a cluster of ours are members, and returns the view's epoch.
+    fn complete_view(&self) -> Result<Option<u64>, String> {
+        let Running::Ours(..) = self.processes else { return Ok(None) };
+        let epoch = || {
+            let client = ::redis::Client::open(format!("redis://{}", self.doors[0])).ok()?;
+            let mut connection = client.get_connection_with_timeout(REJOIN_TIME).ok()?;
+            connection.set_read_timeout(Some(REJOIN_TIME)).ok()?;
+            let info: ::redis::InfoDict = ::redis::cmd("INFO").query(&mut connection).ok()?;
+            let members: String = info.get("chain").or_else(|| info.get("members"))?;
+            info.get("epoch").filter(|_| members.split(' ').count() == self.pids().len())
+        };
+        let began = Instant::now();
+        while began.elapsed() < REJOIN_TIME {
+            if let Some(epoch) = epoch() {
+                return Ok(Some(epoch));
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        Err(format!("{}: a node has ended, or is no longer a member", self.name))
+    }
+
+    fn round(&self, load: &Load) -> Result<Round, String> {
         let load = &self.prepare(load).map_err(|why| format!("{}: {why}", self.name))?;
         let pids = self.pids();
         let (mut before, mut after) = (Usage::default(), Usage::default());

@@ -1,6 +1,6 @@
 //! `chainring check --mutants` and `--mutant`: protocols with a deliberate bug, which must fail.
 
-use super::lines::Numbered;
+use super::lines::{Numbered, is_partial};
 use super::screen::Screen;
 use crate::cli::common::output::print_json;
 use crate::cli::me;
@@ -155,7 +155,8 @@ fn say_verdict(catch: &Catch) -> Option<&Trace> {
     say!("\n{model}: {}", report.configuration);
     let trace = report.verdict(property).and_then(|verdict| verdict.trace.as_ref());
     if trace.is_none() || !catch.caught {
-        say!("NOT CAUGHT: no violation in {}", count(catch.states, "state"));
+        let verdict = if is_partial(report) { "INCOMPLETE" } else { "NOT CAUGHT" };
+        say!("{verdict}: no violation in {}", count(catch.states, "state"));
         catch.stuck.iter().for_each(|stuck| say!("  {stuck}"));
         return None;
     }
@@ -189,7 +190,12 @@ fn finish(catches: &[Catch], json: bool) -> ExitCode {
         };
         print_json(&catches.iter().map(object).collect::<Vec<_>>());
     }
-    if catches.iter().all(|catch| catch.caught) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let missed = Vec::from_iter(catches.iter().filter(|catch| !catch.caught));
+    match missed.iter().all(|catch| is_partial(&catch.report)) {
+        _ if missed.is_empty() => ExitCode::SUCCESS,
+        true => ExitCode::from(super::limits::INCOMPLETE),
+        false => ExitCode::FAILURE,
+    }
 }
 
 /// The widths of the first columns of a table of mutants.
