@@ -139,7 +139,7 @@ fn rotated(
 
 /// Returns a warning if all users of this machine can read the hashes. The file's mode is not
 /// changed, since nodes may run as another user.
-fn open_to_all(file: &Path) -> Option<String> {
+pub fn open_to_all(file: &Path) -> Option<String> {
     let mode = std::fs::metadata(file).ok()?.permissions().mode();
     (mode & 0o004 != 0).then(|| {
         format!(

@@ -22,7 +22,18 @@ pub fn find(config: Option<&Path>, dir: Option<&Path>) -> PathBuf {
         (None, Some(dir)) => dir.join(CLUSTER_FILE),
         // Fall back only if the default file is absent, not if it is unreadable.
         (None, None) if is_absent(&usual) && here.exists() => here.to_path_buf(),
-        (None, None) => usual,
+        (None, None) => {
+            if here.exists() && here.canonicalize().ok() != usual.canonicalize().ok() {
+                static SAID: std::sync::Once = std::sync::Once::new();
+                SAID.call_once(|| {
+                    chainring::tell::complain(format_args!(
+                        "note: using {}. For ./{CLUSTER_FILE}, pass --config {CLUSTER_FILE}",
+                        usual.display()
+                    ));
+                });
+            }
+            usual
+        }
     }
 }
 

@@ -89,10 +89,11 @@ impl Display for Links {
                 format!("{value} at {}", nodes.join(", "))
             });
             let said = said.collect::<Vec<_>>().join("; ");
-            writeln!(
-                f,
-                "  the nodes' cluster files DIFFER in {setting}: {said}: use the same value in all"
-            )?;
+            let advice = match setting.as_str() {
+                "key" => "copy the newest cluster.key to every machine",
+                _ => "use the same value in all",
+            };
+            writeln!(f, "  the nodes' cluster files DIFFER in {setting}: {said}: {advice}")?;
         }
         for (at, links) in &self.links {
             for link in links {
