@@ -54,8 +54,9 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             return;
         }
         let may_wait = !is_urgent && !state.decided.members().contains(&src);
+        let is_needed = self.lacks_copies(state) && !state.decided.leased().is_empty();
         if let Some((_, pause @ 1..)) = state.failed.get_mut(&src).filter(|_| may_wait) {
-            *pause -= 1;
+            *pause = if is_needed { self.timeouts.pause.min(*pause) } else { *pause } - 1;
             return;
         }
         state.reports.insert(src, report);
@@ -134,13 +135,18 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
+    /// Returns whether fewer than `min-copies` members are responsive.
+    fn lacks_copies(&self, state: &StateOf<V, S>) -> bool {
+        let heard = state.decided.leased().iter().filter(|it| !state.suspects.contains(*it));
+        self.copies > heard.count()
+    }
+
     /// Tells the other coordinators that a removed member is still silent, and sets a timer to
     /// repeat the notice before they would readmit the member. Sends nothing while fewer than
     /// `min-copies` members are responsive.
     pub(super) fn miss(&self, id: Id, state: &mut StateOf<V, S>, member: Id, out: &mut Out<Self>) {
         state.unheard.insert(member, (id, 0));
-        let heard = state.decided.leased().iter().filter(|it| !state.suspects.contains(*it));
-        if heard.count() >= self.copies {
+        if !self.lacks_copies(state) {
             let n = state.said.get(&id).map_or(0, |notice| notice.n + 1);
             let (beside, epoch) = (self.beside, state.decided.epoch());
             let unheard = Unheard { member, by: id, beside, epoch, n };

@@ -311,3 +311,18 @@ fn a_ring_forgets_the_failures_of_a_newcomer_once_it_is_a_full_member() {
         assert_eq!(this.failed.len(), failures, "in epoch {epoch}");
     }
 }
+
+#[test]
+fn a_chain_that_lacks_copies_makes_a_node_wait_only_as_after_its_first_failure() {
+    for (silent, ignored) in [(None, 80), (Some(TAIL), 20)] {
+        let mut this = coordinator(1, &[HEAD, TAIL]);
+        this.actor = this.actor.clone().copies(2);
+        this.state.as_mut().expect("a state").failed.insert(NEWCOMER.into(), (3, 80));
+        silent.inspect(|member| drop(this.fires(suspect(*member))));
+        let is_heeded = |_: &usize| {
+            this.hears(NEWCOMER, JOIN);
+            known(&this).reports.contains_key(&NEWCOMER.into())
+        };
+        assert_eq!((0..200).find(is_heeded), Some(ignored));
+    }
+}

@@ -36,7 +36,7 @@ impl View {
     }
 
     /// Tells whether some range has no majority in the new ring until a newcomer has fetched it.
-    fn needs_newcomers(&self) -> bool {
+    pub(super) fn needs_newcomers(&self) -> bool {
         self.spans().iter().any(|span| {
             !is_majority(&self.new.replicas(span.upto), |id| !self.must_fetch(span.upto, id))
         })
@@ -181,14 +181,17 @@ impl coordinator::View for View {
         let departs = |id: &Id| gone.contains(id) || leaving.contains(id);
         let may_join = |id: &Id| !departs(id) && !self.new.has(*id) && !self.lost.contains(id);
         let waits_for_gone = || self.newcomers().iter().any(|id| gone.contains(id));
-        let is_needed = |id: &Id| self.old.has(*id) && self.needs_newcomers();
-        let has_turn = |id: &Id| self.is_stable() || waits_for_gone() || is_needed(id);
-        let joiner = joining.into_iter().find(|id| may_join(id) && has_turn(id));
-        if joiner.is_none() && !self.new.tokens.values().any(departs) {
+        let is_back = |id: &Id| self.old.has(*id) && !self.new.has(*id) && !gone.contains(id);
+        let has_returned = joining.union(&leaving).any(is_back);
+        let joiner = joining.into_iter().find(may_join);
+        let joiner = joiner.filter(|_| self.is_stable() || waits_for_gone());
+        let has_changed = joiner.is_some() || self.new.tokens.values().any(departs);
+        if !has_changed && !has_returned {
             return None;
         }
         let target = self.target(&gone, &leaving, joiner)?;
-        (target != self.new).then(|| self.followed_by(target, self.lost.clone()))
+        let is_due = has_changed || target == self.old || self.needs_newcomers();
+        (is_due && target != self.new).then(|| self.followed_by(target, self.lost.clone()))
     }
 
     fn next_spread(

@@ -340,22 +340,29 @@ fn a_node_that_is_gone_or_has_joined_keeps_no_other_from_joining() {
 }
 
 #[test]
-fn a_member_that_comes_back_does_not_stop_its_removal() {
+fn a_member_that_comes_back_stops_its_removal_unless_another_change_is_under_way() {
     let joint = next(&View::stable(1, ring(0..4)), [gone([3])]).expect("a joint view");
-    assert_eq!(next(&joint, [gone([]), (3, Report::Join)]), None);
+    assert_eq!(next(&joint, [gone([])]), None);
+    assert_eq!(next(&joint, [gone([3]), (3, Report::Join)]), None);
+    assert_eq!(next(&joint, [gone([]), (3, Report::Leave)]), None);
+    assert_eq!(next(&joint, [gone([]), (3, Report::Join)]), Some(View::stable(3, ring(0..4))));
+
+    let replaced = View::joint(2, ring(0..4), ring([0, 1, 2, 4]));
+    assert!(!replaced.needs_newcomers());
+    assert_eq!(next(&replaced, [gone([]), (3, Report::Join)]), None);
 }
 
 #[test]
 fn members_that_come_back_are_kept_where_a_range_has_lost_its_majority() {
     let stable = View::stable(1, ring(1..6));
     let joint = next(&stable, [gone([4, 5])]).expect("a joint view");
-    assert_eq!(next(&joint, [gone([4, 5]), (4, Report::Join)]), None);
-    assert_eq!(next(&joint, [gone([]), (0, Report::Join)]), None);
+    assert_eq!(next(&joint, [gone([4]), (4, Report::Join)]), None);
+    assert_eq!(next(&joint, [gone([]), (0, Report::Join), (1, Report::Join)]), None);
     assert_eq!(next(&joint, [gone([]), (4, Report::Join)]), Some(View::stable(3, stable.old)));
 
     let one_back = next(&joint, [gone([5]), (0, Report::Join), (4, Report::Join)]);
     assert_eq!(members(one_back.clone()), Some((ids(1..6), ids(1..5))));
-    assert_eq!(next(&one_back.expect("a joint view"), [gone([]), (5, Report::Join)]), None);
+    assert_eq!(next(&joint, [gone([5]), (4, Report::Leave)]), one_back);
 }
 
 #[test]
