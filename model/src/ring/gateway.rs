@@ -353,7 +353,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         if view.replicas(at).iter().all(|id| votes.contains_key(id)) {
             self.attempt(gateway, state, id.lane, out);
         } else if is_large {
-            out.set_timer(Timer::Resend(id.lane), self.resend_timeout(&pending.phase));
+            // The missing replica may be dead, so a quorum must have time left to prepare.
+            let has_quorum = self.is_quorum(view, at, |id| votes.contains_key(&id));
+            let most = self.timeouts.deadline.filter(|_| has_quorum);
+            let most = most.map_or(Duration::MAX, |deadline| deadline / 8);
+            let Range { start, end } = self.resend_timeout(&pending.phase);
+            out.set_timer(Timer::Resend(id.lane), start.min(most)..end.min(most));
         }
     }
 
