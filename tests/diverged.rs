@@ -1,6 +1,6 @@
 //! One member of a chain holds another value than the others, with right checksums.
 
-use crate::harness::{Cluster, answer, eventually};
+use crate::harness::{Cluster, Protocol, Stop, answer, eventually};
 use chainring_model::chain::{Key, Row};
 use chainring_model::kv;
 use chainring_model::store::Store;
@@ -8,10 +8,15 @@ use chainring_runtime::disk::Disks;
 use chainring_runtime::journal::{Journal, JournalOptions};
 use chainring_runtime::store::{LmdbDisk, LmdbOptions, whose};
 use redis::Commands;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// A running chain in which `k` is 100, and whose last node has a wrong row at this key.
 fn diverged(nodes: usize, key: kv::Key) -> Cluster {
-    let mut cluster = Cluster::start(nodes);
+    damaged(Cluster::start(nodes), key)
+}
+
+fn damaged(mut cluster: Cluster, key: kv::Key) -> Cluster {
+    let nodes = cluster.resp.len();
     answer(|| cluster.connect(0).set::<_, _, ()>("k", 100));
     cluster.stop();
     let node = cluster.dir.path().join(format!("node-{nodes}"));
@@ -61,4 +66,22 @@ fn two_members_that_differ_are_reported_and_both_stay() {
     });
     assert!(!words.contains("HEALTHY"), "{words}");
     assert_eq!(cluster.status(1)["epoch"], 1);
+}
+
+#[test]
+fn a_damaged_tail_is_found_while_clients_write_over_a_long_link() {
+    let (cluster, _links) = Cluster::on_network(Protocol::Chain, "rtt=60ms");
+    let (cluster, stop) = (damaged(cluster, "k".into()), AtomicBool::default());
+    std::thread::scope(|scope| {
+        let _stop = Stop(&stop);
+        for _ in 0..32 {
+            scope.spawn(|| {
+                let mut connection = cluster.connect(0);
+                while !stop.load(Relaxed) {
+                    _ = connection.incr::<_, _, ()>("other", 1);
+                }
+            });
+        }
+        eventually("it is found", || cluster.words().contains("node 3: its data differ"));
+    });
 }

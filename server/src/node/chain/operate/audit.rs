@@ -20,10 +20,13 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 /// Minimum duration of an audit round.
 const ROUND: Duration = Duration::from_secs(1);
+
+/// How often a replica that is behind a question looks whether it has caught up.
+const CATCH_UP_POLL: Duration = Duration::from_millis(10);
 
 /// An audit round lasts at least this multiple of the CPU time spent reading its key range, up to
 /// [`MAX_ROUND`]. Reading a range costs most under heavy writes, which is when clients need the CPU
@@ -154,7 +157,12 @@ impl Audit<'_> {
     /// are not aligned with this node's, so two of its requests can fall into one round.
     async fn answer(&mut self, src: Id, epoch: u64, range: Range) -> Option<()> {
         self.answered.iter_mut().find(|answered| !answered.contains(&src))?.insert(src);
-        let snapshot = self.snapshot().await?;
+        // The tail's question overtakes the acknowledgements of what the tail has committed.
+        let (began, mut snapshot) = (Instant::now(), self.snapshot().await?);
+        while snapshot.committed < range.committed && began.elapsed() < ROUND / 2 {
+            sleep(CATCH_UP_POLL).await;
+            snapshot = self.snapshot().await?;
+        }
         if snapshot.view.epoch != epoch || !snapshot.view.chain.contains(&src) {
             return None;
         }
