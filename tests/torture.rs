@@ -118,3 +118,19 @@ fn mistakes_get_a_sentence() {
         assert!(!out.status.success() && complained.contains(what), "{mutant}: {complained}");
     }
 }
+
+#[test]
+fn a_member_whose_data_has_differed_fails_the_run() {
+    use std::os::unix::fs::PermissionsExt;
+    let dir = tempfile::tempdir().unwrap();
+    let (wrapper, program) = (dir.path().join("wrapper"), env!("CARGO_BIN_EXE_chainring"));
+    let line = "its data differs from that of another member";
+    let script = format!("#!/bin/sh\n[ $1 = node ] && echo {line} >&2\nexec '{program}' \"$@\"\n");
+    std::fs::write(&wrapper, script).unwrap();
+    std::fs::set_permissions(&wrapper, PermissionsExt::from_mode(0o755)).unwrap();
+    let mut torture = crate::harness::chainring();
+    torture.args(["torture", "chain", "--minutes", "0.05", "--program"]).arg(&wrapper);
+    let out = crate::harness::output(torture.current_dir(dir.path()).env("TMPDIR", dir.path()));
+    let said = String::from_utf8_lossy(&out.stdout);
+    assert!(!out.status.success() && said.contains("node 1 has differed"), "{said}");
+}

@@ -428,7 +428,8 @@ impl Nodes {
         complaints
     }
 
-    /// Stops all nodes. Returns a complaint for each one that crashes meanwhile.
+    /// Stops all nodes. Returns a complaint for each one that crashes meanwhile, or whose data has
+    /// differed from another member's. A resync would hide that from the clients.
     pub fn stop(&mut self) -> Vec<String> {
         self.states.keys().for_each(|id| self.processes.signal(*id, Signal::TERM));
         let mut crashes = Vec::new();
@@ -439,6 +440,13 @@ impl Nodes {
             std::thread::sleep(Duration::from_millis(10));
         }
         self.processes.stop();
+        for id in self.states.keys() {
+            let log = self.processes.log(*id);
+            let texts = [log.with_extension("1"), log].map(std::fs::read_to_string);
+            if texts.iter().flatten().any(|text| text.contains("data differs from that of")) {
+                crashes.push(format!("the data of node {id} has differed from another member's"));
+            }
+        }
         crashes
     }
 
