@@ -109,7 +109,7 @@ mod window;
 mod wire;
 mod words;
 
-pub(crate) use backend::{Backend, BackupSnapshot, Registers, Stored};
+pub(crate) use backend::{Backend, BackupSnapshot, Registers, Stored, TooOld};
 #[doc(hidden)]
 pub use backend::{Failure, ReadSnapshot, Run};
 pub(crate) use events::Events;

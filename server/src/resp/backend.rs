@@ -8,8 +8,8 @@ pub use chainring_model::front::resend::Failure;
 pub(crate) use registers::{Registers, Stored};
 pub use run::Run;
 pub(super) use run::{RunResult, encoded};
-pub(crate) use snapshots::BackupSnapshot;
 pub use snapshots::ReadSnapshot;
+pub(crate) use snapshots::{BackupSnapshot, TooOld};
 
 use chainring_commands::Level;
 use chainring_commands::limits::Limits;

@@ -23,3 +23,6 @@ pub(crate) struct BackupSnapshot {
     /// Returns whether keeping the snapshot any longer would inflate the store's file.
     pub is_too_old: Box<dyn Fn() -> bool + Send>,
 }
+
+/// What a [`ReadSnapshot`]'s read unwinds with once too many of its rows have been replaced.
+pub(crate) struct TooOld;

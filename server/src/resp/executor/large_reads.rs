@@ -4,13 +4,14 @@
 //! to a replica like any other.
 
 use super::{Executor, Request, lacks_time};
-use crate::resp::backend::{ReadSnapshot, RunResult, encoded};
+use crate::resp::Failure;
+use crate::resp::backend::{ReadSnapshot, RunResult, TooOld, encoded};
 use chainring_commands::{Answer, Answers, RunWriter};
 use chainring_model::chain::Reads;
 use chainring_model::chain::snapshot::BeforeWrite;
 use futures_util::FutureExt;
 use std::time::Duration;
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinError, spawn_blocking};
 
 /// How long a read waits for the node's replica to catch up.
 const CATCH_UP: Duration = Duration::from_secs(2);
@@ -34,11 +35,13 @@ impl Executor {
                 chainring_runtime::allocator::release();
                 (answers, turn)
             });
-            // The snapshot is too old, or the store has failed. The replica must meet such a
-            // failure too, and end the node.
-            let Ok(done) = read.await else { return self.submit(request).await };
             let answers;
-            (answers, turn) = done;
+            (answers, turn) = match read.await.map_err(JoinError::try_into_panic) {
+                Ok(done) => done,
+                Err(Ok(why)) if why.is::<TooOld>() => return Err(Failure::Unavailable),
+                // If the store has failed, the replica must meet that too, and end the node.
+                Err(_) => return self.submit(request).await,
+            };
             if !lacks_time(&answers) {
                 return Ok(answers);
             }

@@ -1,6 +1,7 @@
 //! A snapshot of a replica for a backup or a large read.
 
 use crate::node::chain::observe::{ReplicaMonitor, Snapshot};
+use crate::resp::TooOld;
 use chainring_commands::limits::Memory;
 use chainring_commands::{Bytes, Order, Row, Rows, Table};
 use chainring_model::chain::snapshot::Received;
@@ -28,7 +29,7 @@ pub(super) async fn take(
 }
 
 /// A snapshot for a large read. Once too many of its rows are replaced it unwinds, as a store does
-/// that cannot be read, and the replica runs the read.
+/// that cannot be read.
 pub(super) struct Bounded(Box<Snapshot>);
 
 impl Bounded {
@@ -39,7 +40,7 @@ impl Bounded {
 
     fn rows(&self) -> &Snapshot {
         if self.0.store.is_too_old() {
-            std::panic::resume_unwind(Box::new("the snapshot is too old"));
+            std::panic::resume_unwind(Box::new(TooOld));
         }
         &self.0
     }
