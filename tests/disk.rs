@@ -247,13 +247,22 @@ fn a_nearly_full_node_takes_a_failed_ones_keys_only_when_it_has_room() {
         let limit = Rlimit { current, ..getrlimit(Resource::Fsize) };
         prlimit(Some(pid), Resource::Fsize, limit).expect("a child");
     };
-    limit(Some(200 << 20));
-    eventually("it is full", || cluster.words().contains("the disk of node 2 is"));
+    limit(Some(350 << 20));
+    let room = || field(&cluster, 1, "room_bytes").and_then(|it| it.parse::<u64>().ok());
+    eventually("it has little room", || room().is_some_and(|room| room <= 350 << 20));
     cluster.kill(3);
     let shows = |node, name, value| field(&cluster, node, name).as_deref() == Some(value);
     let has_all = |node| shows(node, "epoch", "2") && shows(node, "ranges_to_fetch", "0");
     eventually("the others have fetched", || has_all(0) && has_all(2) && shows(1, "epoch", "2"));
+    eventually("it says why", || cluster.words().contains("fetches no more keys"));
     assert!(!has_all(1));
+    answer(|| redis::cmd("SET").arg(("k", 1)).exec(&mut cluster.connect(1)));
+
+    cluster.restart(3);
+    eventually("its return ends the change", || {
+        field(&cluster, 1, "epoch").is_some_and(|it| it != "2")
+    });
+    cluster.kill(3);
     limit(getrlimit(Resource::Fsize).current);
-    eventually("the ring is stable", || shows(1, "epoch", "3"));
+    eventually("the keys have moved", || field(&cluster, 1, "members").as_deref() == Some("1 2 3"));
 }

@@ -27,8 +27,10 @@ pub(crate) struct Activity {
     pub is_cold: AtomicBool,
     /// Whether the replica's writes are held back for its journal.
     pub holds_writes: AtomicBool,
-    /// Whether the node's disk is nearly full.
-    pub is_full: AtomicBool,
+    /// Whether the disk has too little room for another node's keys.
+    pub lacks_room: AtomicBool,
+    /// When such keys were last dropped.
+    pub refused_keys: Mutex<Option<std::time::Instant>>,
     turns: AtomicU64,
     heard: Mutex<Heard>,
     named: Mutex<Named>,
@@ -51,7 +53,8 @@ impl Activity {
             lease_is_unknown,
             is_cold: AtomicBool::new(false),
             holds_writes: AtomicBool::new(false),
-            is_full: AtomicBool::new(false),
+            lacks_room: AtomicBool::new(false),
+            refused_keys: Mutex::default(),
             turns: AtomicU64::new(0),
             heard,
             named,

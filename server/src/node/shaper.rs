@@ -116,8 +116,11 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
         if P::asks_for_lease(&sent.msg)
             && P::ignores(&self.activity.policy, state, sent.src, &sent.msg)
             || P::needs_level(&sent.msg).is_some_and(|level| self.level.get().in_use < level)
-            || P::adds_share(&sent.msg) && self.activity.is_full.load(Relaxed)
         {
+            return None;
+        }
+        if self.activity.lacks_room.load(Relaxed) && P::adds_share(state, &sent) {
+            *crate::mutex::lock(&self.activity.refused_keys) = Some(std::time::Instant::now());
             return None;
         }
         let Envelope { src, dst, .. } = sent;

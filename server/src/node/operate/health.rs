@@ -27,6 +27,7 @@ impl<P: Operate> Context<P> {
         };
         self.access.report(&mut health);
         health.problems.extend(self.reach().minority.is_some().then(|| CUT_OFF.to_string()));
+        health.problems.extend(self.waiting_fetch());
         self.members.report(&mut health);
         self.level.report(&mut health);
         self.clocks.report(&mut health);

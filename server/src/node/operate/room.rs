@@ -29,6 +29,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// reserve must hold the writes of those five seconds, and the deletes that follow.
 const MIN_FREE_BYTES: u64 = 256 << 20;
 
+/// Free bytes below which a ring's node fetches no more ranges. It keeps the rows of a fetch that
+/// is called off, so it has to stop before the ring refuses writes.
+const FETCH_ROOM: u64 = 384 << 20;
+
+/// For how long a dropped page shows that a fetch waits.
+const FETCH_MEMORY: Duration = Duration::from_secs(10);
+
 /// Checks and announces the free space periodically, until the node stops.
 pub(crate) async fn watch_disks<P: Operate>(node: Arc<Context<P>>) {
     let mut ticks = interval(POLL_INTERVAL);
@@ -37,7 +44,7 @@ pub(crate) async fn watch_disks<P: Operate>(node: Arc<Context<P>>) {
     loop {
         ticks.tick().await;
         is_full = is_nearly_full(node.room.bytes(), is_full);
-        node.activity.is_full.store(is_full, Relaxed);
+        node.activity.lacks_room.store(node.room.bytes() < FETCH_ROOM, Relaxed);
         node.greet(is_full, &mut announced);
         node.update_full_disks(is_full);
     }
@@ -60,6 +67,15 @@ impl<P: Operate> Context<P> {
     /// nearly full: see [`Service::full`](crate::resp::Service::full).
     pub fn full(&self, chain: usize) -> Option<String> {
         self.lock_full().get(chain).filter(|nodes| !nodes.is_empty()).map(nearly_full)
+    }
+
+    /// Returns the problem to report if a fetch waits for room.
+    pub(super) fn waiting_fetch(&self) -> Option<String> {
+        let refused = (*crate::mutex::lock(&self.activity.refused_keys))?;
+        (self.activity.lacks_room.load(Relaxed) && refused.elapsed() < FETCH_MEMORY).then(|| {
+            let mib = FETCH_ROOM >> 20;
+            format!("it fetches no more keys until its disk has {mib} MiB of room: free some space")
+        })
     }
 
     /// Returns the nodes whose nearly full disks make this node refuse writes.

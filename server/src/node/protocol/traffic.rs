@@ -7,7 +7,7 @@ use chainring_model::busy::{Heard, Policy};
 use chainring_model::shaping::Shaping;
 use chainring_runtime::driver::RequestId;
 use chainring_runtime::transport::Purpose;
-use stateright::actor::Id;
+use stateright::actor::{Envelope, Id};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -64,9 +64,9 @@ pub(crate) trait Traffic: Protocol {
         None
     }
 
-    /// Returns whether a message brings a member the keys of another one. It is dropped while the
-    /// disk is nearly full, or one failed node would make others fail.
-    fn adds_share(_msg: &Self::Msg) -> bool {
+    /// Returns whether a message brings a member keys of which it was no replica. It is dropped
+    /// while the disk has little room, or one failed node would make others fail.
+    fn adds_share(_state: &Self::State, _sent: &Envelope<Box<Self::Msg>>) -> bool {
         false
     }
 

@@ -11,7 +11,7 @@ use chainring_model::ring::encoding::Message;
 use chainring_model::ring::{self, RingState};
 use chainring_model::shaping::RingShaping;
 use chainring_runtime::transport::Purpose;
-use stateright::actor::Id;
+use stateright::actor::{Envelope, Id};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -71,8 +71,10 @@ impl Traffic for RingProtocol {
         (rows > 0).then_some(Write { rows, bytes, may_be_lost })
     }
 
-    fn adds_share(msg: &Self::Msg) -> bool {
-        matches!(msg, Packet::Released(ring::Msg::Rows(_)))
+    fn adds_share(state: &Self::State, sent: &Envelope<Box<Self::Msg>>) -> bool {
+        let Packet::Released(ring::Msg::Rows(page)) = &*sent.msg else { return false };
+        let RingState::Node(node) = &state.ring else { return false };
+        !node.view.old_replicas(page.span.upto).contains(&sent.dst)
     }
 
     /// The first `PrepareKeys` makes a replica keep its promises in memory.
