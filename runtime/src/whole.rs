@@ -138,6 +138,12 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
                 source: Box::new(e),
             },
         })?;
+        // Decoding has limits that encoding lacks, which would show only at the next start.
+        codec::decode::<Option<T>>(&self.buffer[HEADER..]).map_err(|why| DiskError::Engine {
+            what: "read back the save for",
+            path: path.clone(),
+            source: Box::new(why),
+        })?;
         let length = (self.buffer.len() - HEADER) as u64;
         self.buffer[16..24].copy_from_slice(&length.to_le_bytes());
         let checksum = crc32fast::hash(&self.buffer[16..]);
@@ -224,6 +230,19 @@ mod tests {
         disk.commit(value()).unwrap();
         let mut disk = WholeDisk::<Value>::open(&path).unwrap();
         assert_eq!(disk.load().unwrap(), Some(value()));
+    }
+
+    #[test]
+    fn a_save_that_could_not_be_read_again_fails_and_replaces_nothing() {
+        #[derive(Clone, Debug, PartialEq, serde::Deserialize, Serialize)]
+        struct List(Option<Box<List>>);
+        let list = |length| (0..length).fold(List(None), |rest, _| List(Some(Box::new(rest))));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("store");
+        let mut disk = WholeDisk::init(&path).unwrap();
+        disk.commit(list(10)).unwrap();
+        assert!(disk.commit(list(200)).is_err());
+        assert_eq!(WholeDisk::open(&path).unwrap().load().unwrap(), Some(list(10)));
     }
 
     #[test]
