@@ -43,6 +43,13 @@ fn workers(explorer: &Explorer) -> Vec<String> {
 }
 
 #[test]
+fn the_page_claims_of_no_single_state_that_a_property_holds() {
+    let script = Explorer::start(&["chain-one"]).get("/stateright/chain-one/whole/app.js");
+    let (_, of_a_state) = script.split_once("function getPropertyForState").expect("it is there");
+    assert!(!of_a_state.contains(" holds: ") && of_a_state.contains("No counterexample recorded"));
+}
+
+#[test]
 fn a_click_takes_a_step_and_both_explorers_link_to_the_same_state() {
     let Some(mut browser) = Browser::start() else { return };
     let explorer = Explorer::start(&["chain-crash"]);

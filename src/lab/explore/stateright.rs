@@ -16,6 +16,9 @@ use chainring_proofs::checker::run::grouped;
 use std::fmt::Write as _;
 use tiny_http::Method;
 
+/// The icon and the words for a property of which the page knows nothing at a state.
+const UNJUDGED: &str = "['❔', ' No counterexample recorded on this path: ']";
+
 /// The banner's style, and the script that keeps its link at the selected state.
 const BANNER: &str = include_str!("banner.html");
 
@@ -46,7 +49,10 @@ pub fn answer(
         "" => body
             .replacen("<main ", &format!("{}<main ", banner(model, workers.max_states())), 1)
             .replacen("</head>", "<link rel=\"icon\" href=\"data:,\"></head>", 1),
-        "app.js" => body.replace("fetch('/.", "fetch('.").replace("fetch(`/.", "fetch(`."),
+        // Of a single state, the page knows only whether it is on the one recorded counterexample.
+        "app.js" => (body.replace("fetch('/.", "fetch('.").replace("fetch(`/.", "fetch(`."))
+            .replace("['✅', ' Safety holds: ']", UNJUDGED)
+            .replace("['✅', ' Liveness holds: ']", UNJUDGED),
         _ if route.starts_with(".states") => choices::sorted(body),
         _ => body,
     };
