@@ -163,13 +163,15 @@ fn change(user: &mut UserConfig, args: &PasswdArgs) {
 /// Checks the user, and writes the patterns of `--channels` into its table in `text`.
 fn with_channels(text: String, user: &UserConfig, args: &PasswdArgs) -> Result<String, String> {
     user.user()?.with_channels(&args.channels)?;
-    if args.channels.is_empty() {
-        return Ok(text);
-    }
     let mut file = text.parse::<toml_edit::DocumentMut>().map_err(|error| error.to_string())?;
     let tables = file["user"].as_array_of_tables_mut().into_iter().flat_map(|it| it.iter_mut());
     for table in tables.filter(|table| table["name"].as_str() == Some(&user.name)) {
-        table["channels"] = toml_edit::value(toml_edit::Array::from_iter(&args.channels));
+        if !args.channels.is_empty() {
+            table["channels"] = toml_edit::value(toml_edit::Array::from_iter(&args.channels));
+        }
+        // The permissions come last, so that a copy that is cut short lacks no restriction on them.
+        let grants = |key: &toml_edit::Key| matches!(key.get(), "may" | "permissions");
+        table.sort_values_by(|one, _, other, _| grants(one).cmp(&grants(other)));
     }
     Ok(file.to_string())
 }

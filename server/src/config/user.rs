@@ -177,7 +177,12 @@ impl Cluster {
                 let may = if known.contains_key("permissions") { "permissions" } else { "may" };
                 known.retain(|key, _| key == may || key == "channels" || new.contains_key(key));
                 for (key, value) in new {
-                    known.insert(if key == "may" { may } else { key }, value.clone());
+                    let (old, mut value) =
+                        (&mut known[if key == "may" { may } else { key }], value.clone());
+                    if let (Some(old), Some(value)) = (old.as_value(), value.as_value_mut()) {
+                        *value.decor_mut() = old.decor().clone(); // its comment
+                    }
+                    *old = value;
                 }
             }
             // A cloned table would keep its position from the document that it was parsed in.
@@ -272,7 +277,9 @@ door = 4
     #[test]
     fn channels_outlast_a_new_password_and_a_rewrite_and_change_the_fingerprint() {
         let text = Cluster::with_user(FILE, &user("app", &[])).unwrap() + "channels = ['a*']\n";
+        let text = text.replace("may = []", "# above\nmay = [] # beside");
         let text = Cluster::with_user(&text, &user("app", &[May::Read])).unwrap();
+        assert!(text.contains("# above\nmay = [\"read\"] # beside"), "{text}");
         let (cluster, tuning) = (Cluster::parse(&text).unwrap(), Tuning::parse(&text).unwrap());
         assert_eq!(tuning.channels["app"], ["a*"]);
         assert_eq!(Tuning::parse(&cluster.to_text_with(&tuning)).unwrap(), tuning);
