@@ -350,6 +350,7 @@ async fn what_stands_behind_a_refused_multi_is_refused() {
         ),
         (&["MULTI", "INCR m", "DISCARD", "EXISTS m"], &["-ERR tr", "-ERR 'INCR'", "+OK", ":0"]),
         (&["MULTI", "CLIENT REPLY OFF", "RESET", "PING"], &["-ERR", "-ERR", "+RESET", "+PONG"]),
+        (&["CLIENT REPLY SKIP", "RESET", "PING"], &["+PONG", "+OK"]),
         (&["MULTI", "SET m 1", "QUIT", "SET m 1"], &["-ERR tr", "-ERR 'SET'", "+OK"]),
     ] {
         let mut client = server.connect().await;

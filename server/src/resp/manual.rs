@@ -39,9 +39,9 @@ const EVERYWHERE: &[(&str, &str)] = &[
         "blocking commands",
         "the waiters of one node are served in the order in which they came, but just after the \
          push and not in the same step, so a command that does not block, or a waiter of another \
-         node, may take the element first; the reply to LPUSH or RPUSH waits for a BLMOVE or \
-         BRPOPLPUSH of the same node that it wakes; a command that waits for several keys ends \
-         with `WRONGTYPE` if one of them gets another type",
+         node, may take the element first, or trim a stream's entry; the reply to LPUSH or RPUSH \
+         waits for a BLMOVE or BRPOPLPUSH of the same node that it wakes; a command that waits for \
+         several keys ends with `WRONGTYPE` if one of them gets another type",
     ),
     (
         "`TRYAGAIN` in a pipeline",

@@ -1,7 +1,7 @@
 //! `RESET`: restores the connection's initial state.
 
 use crate::resp::command::{Action, Call, Command, CommandResult, InMulti, OPEN};
-use crate::resp::settings::Settings;
+use crate::resp::settings::{Replies, Settings};
 use chainring_commands::Reply;
 use std::borrow::Cow;
 
@@ -19,7 +19,9 @@ pub(super) const RESET: Command = Command {
 };
 
 fn reset(call: &mut Call<'_>) -> CommandResult {
+    let is_skipped = call.settings.is_silent && call.settings.replies == Replies::On;
     *call.settings = Settings::default();
+    call.settings.is_silent = is_skipped;
     call.client.reset();
     call.shared.guard.log_in_default(call.client);
     Ok(Action::Reply(Reply::Simple(Cow::Borrowed("RESET"))))

@@ -40,7 +40,8 @@ pub(super) const MULTI: Command = Command {
         "MULTI",
         "AUTH, HELLO and the commands that subscribe are refused inside; a command that the node \
          answers by itself, such as CLIENT or UNSUBSCRIBE, runs even if WATCH or a limit \
-         aborts the rest",
+         aborts the rest; CLIENT REPLY takes effect at once; EXEC with arguments leaves the \
+         transaction open",
     )),
     run: |call| match &mut call.settings.transaction.steps {
         Some(_) => Err(Reply::error("ERR MULTI calls can not be nested")),
