@@ -19,7 +19,8 @@ pub struct CoordinatorsArgs {
     /// The ids of the nodes that are to be the coordinators: an odd number of nodes of one chain.
     #[arg(value_name = "NODE", value_delimiter = ',')]
     nodes: Vec<u32>,
-    /// Have this odd number of coordinators. Those that answer are kept, and members are added.
+    /// Have this odd number of coordinators. Those that answer are kept, unless another zone has
+    /// none, and members are added.
     #[arg(long, conflicts_with = "nodes", value_name = "NUMBER")]
     count: Option<usize>,
     /// Only this chain. [default: every chain]

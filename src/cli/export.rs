@@ -112,7 +112,7 @@ fn own_cluster(export: &mut Export<impl Write>, cluster: &Cluster) -> Result<(),
 fn explain(protocol: Protocol, error: &RedisError) -> String {
     let mut text = way::explain_read(error);
     if protocol == Protocol::Chain && matches!(error.code(), Some("TRYAGAIN" | "UNKNOWN")) {
-        text += ". If the chain still answers reads, use `backup`: `import` reads its file too";
+        text += ". If the chain cannot write again, stop a member and use `export --store`";
     }
     text
 }

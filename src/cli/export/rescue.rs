@@ -32,6 +32,8 @@ pub fn words(dir: &Path, rescue: &Rescue) -> String {
         said += &format!(
             "\nThese are the keys of chain {chain}{of}: the others are on the disks of other nodes."
         );
+    } else if rescue.protocol == Protocol::Chain {
+        said += "\nKeys that have moved to another chain are on the disks of that chain's nodes.";
     }
     said
 }
@@ -40,9 +42,9 @@ pub fn words(dir: &Path, rescue: &Rescue) -> String {
 fn worth(rescue: &Rescue) -> &'static str {
     match (rescue.protocol, rescue.is_member, rescue.is_whole) {
         (Protocol::Chain, true, _) => {
-            "It was a member in that view. So every acknowledged write is included, unless the \
-             chain later continued without this node, which its disk cannot show. If you have \
-             several disks, use the one with the highest epoch."
+            "It was a member in that view. So every acknowledged write of its chain is included, \
+             unless the chain later continued without this node, which its disk cannot show. If \
+             you have several disks, use the one with the highest epoch."
         }
         (Protocol::Chain, false, true) => {
             "It was NOT a member in that view: writes acknowledged after it left the chain are \
