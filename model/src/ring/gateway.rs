@@ -334,7 +334,6 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let view = &state.view;
         let Some(pending) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Reading { votes } = &mut pending.phase else { return };
-        let is_large = vote.value.as_ref().is_some_and(|value| value.len() >= BYTES_PER_TIMEOUT);
         votes.insert(src, (ballot, vote.voted, vote.value));
         let agrees = |id: &Id| matches!(votes.get(id), Some((other, true, _)) if *other == ballot);
         let answer = if !self.keeps(Mechanism::ReadQuorum) {
@@ -349,6 +348,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             self.note_read(state, id, at, ballot, out);
             return self.end(state, id, outcome, out);
         }
+        let mut values = votes.values().filter_map(|(.., value)| value.as_ref());
+        let is_large = values.any(|value| value.len() >= BYTES_PER_TIMEOUT);
         // Wait for all replicas before preparing, since a new ballot would disturb a writer.
         if view.replicas(at).iter().all(|id| votes.contains_key(id)) {
             self.attempt(gateway, state, id.lane, out);

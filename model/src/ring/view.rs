@@ -41,10 +41,10 @@
 //! asked for that. If a ring is smaller from the start, nodes may still leave, down to one member,
 //! because an operator asks for it; a node that has merely failed stays.
 //!
-//! A member that fails and recovers is taken back at once if that ends the change. So it is if some
-//! range has lost most of its replicas, since that range would stay unavailable until it was
-//! copied. Otherwise its removal goes on, and it joins when it is out: each new view restarts all
-//! fetches, so a member that keeps failing would hold up the change of another one for ever.
+//! A member that fails and recovers is taken back at once if that ends the change. It is also taken
+//! back if some range has lost most of its replicas, since that range would stay unavailable until
+//! it was copied. Otherwise its removal goes on, and it joins when it is out: each new view
+//! restarts all fetches, so a member that keeps failing would hold up another's change for ever.
 //!
 //! # Force-removal
 //!

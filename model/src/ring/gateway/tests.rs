@@ -217,12 +217,15 @@ fn replicas_are_given_time_for_large_values() {
 
 #[test]
 fn a_quorum_that_disagrees_on_a_large_value_prepares_well_before_the_deadline() {
-    let (mut reader, value) = (doing(Op::Get), Some(Value::from(vec![0; 4 << 20])));
-    reader.hears(0, Msg::Vote(Vote { value: value.clone(), ..vote(1) }));
-    reader.hears(1, Msg::Vote(Vote { value, voted: false, ..vote(1) }));
-    let wait = Timeouts::default().deadline.expect("it has one") / 8;
-    assert_eq!(reader.timer(&Timer::Resend(0)), Some(wait..wait));
-    assert!(matches!(reader.fires(Timer::Resend(0))[0], (_, Msg::Prepare(_))));
+    let large = Vote { value: Some(Value::from(vec![0; 4 << 20])), ..vote(2) };
+    let (copy, old) = (Vote { voted: false, ..large.clone() }, vote(1));
+    for votes in [[&large, &copy], [&large, &old], [&old, &large]] {
+        let mut reader = doing(Op::Get);
+        (0..2).for_each(|node| drop(reader.hears(node, Msg::Vote(votes[node].clone()))));
+        let wait = Timeouts::default().deadline.expect("it has one") / 8;
+        assert_eq!(reader.timer(&Timer::Resend(0)), Some(wait..wait));
+        assert!(matches!(reader.fires(Timer::Resend(0))[0], (_, Msg::Prepare(_))));
+    }
 }
 
 #[test]
