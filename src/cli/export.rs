@@ -107,12 +107,11 @@ fn own_cluster(export: &mut Export<impl Write>, cluster: &Cluster) -> Result<(),
     oversized::copy(cluster, export)
 }
 
-/// Explains an error of the cluster. A listing has to delete the expired keys that it finds, so it
-/// can fail on a chain that still answers reads. A backup deletes nothing.
+/// Explains a failed read. An export also needs a chain that commits, which a stored copy does not.
 fn explain(protocol: Protocol, error: &RedisError) -> String {
     let mut text = way::explain_read(error);
     if protocol == Protocol::Chain && matches!(error.code(), Some("TRYAGAIN" | "UNKNOWN")) {
-        text += ". If the chain cannot write again, stop a member and use `export --store`";
+        text += ". If the chain takes no more writes, stop a member and use `export --store`";
     }
     text
 }

@@ -159,7 +159,8 @@ impl Audit<'_> {
         self.answered.iter_mut().find(|answered| !answered.contains(&src))?.insert(src);
         // The tail's question overtakes the acknowledgements of what the tail has committed.
         let (began, mut snapshot) = (Instant::now(), self.snapshot().await?);
-        while snapshot.committed < range.committed && began.elapsed() < ROUND / 2 {
+        let is_behind = |it: &Snapshot| it.view.epoch == epoch && it.committed < range.committed;
+        while is_behind(&snapshot) && began.elapsed() < ROUND / 2 {
             sleep(CATCH_UP_POLL).await;
             snapshot = self.snapshot().await?;
         }
