@@ -1,14 +1,12 @@
 //! `chainring passwd`: makes a user, or gives one another password.
 
-use crate::cli::common::file::{lock, read_text};
+use crate::cli::common::file::{lock, open_to_all, read_text};
 use crate::cli::common::{Where, secret};
 use chainring::config::{self, Cluster, UserConfig};
 use chainring::resp::{May, PasswordHash};
 use chainring::tell;
 use clap::{Args, ValueEnum};
 use std::io::IsTerminal;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
 use std::process::ExitCode;
 
 /// Which user.
@@ -137,20 +135,6 @@ fn rotated(
     rotated.ok_or_else(|| format!("nothing was changed: user {name} {why}"))
 }
 
-/// Returns a warning if all users of this machine can read the hashes. The file's mode is not
-/// changed, since nodes may run as another user.
-pub fn open_to_all(file: &Path) -> Option<String> {
-    let mode = std::fs::metadata(file).ok()?.permissions().mode();
-    (mode & 0o004 != 0).then(|| {
-        format!(
-            "note: every user of this machine can read {0} and attack the password hashes in it. \
-             To prevent that, `chgrp` the file to the group of the user that runs the nodes, and \
-             `chmod 640 {0}`",
-            file.display()
-        )
-    })
-}
-
 fn change(user: &mut UserConfig, args: &PasswdArgs) {
     if let Some(may) = &args.may {
         user.may = may.iter().copied().map(May::from).collect();
@@ -189,19 +173,4 @@ fn password(name: &str) -> Result<String, String> {
         return Ok(first);
     }
     secret::first_line(std::io::stdin().lock()).map_err(failed)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::fs::{Permissions, set_permissions};
-
-    #[test]
-    fn hashes_that_all_can_read_are_worth_a_note() {
-        let file = tempfile::NamedTempFile::new().expect("a file");
-        for (mode, is_open) in [(0o644, true), (0o640, false), (0o600, false)] {
-            set_permissions(file.path(), Permissions::from_mode(mode)).expect("it is ours");
-            assert_eq!(open_to_all(file.path()).is_some(), is_open, "{mode:o}");
-        }
-    }
 }

@@ -4,6 +4,7 @@ use super::addresses;
 use chainring::config::{Cluster, ConfigError, Tuning};
 use chainring::files;
 use std::fs::File;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 pub use chainring::local::processes::CLUSTER_FILE;
@@ -98,5 +99,34 @@ pub fn explain(error: &ConfigError, file: &Path) -> String {
         }
         ConfigError::Read { .. } => error.to_string(), // names the file
         error => format!("{error} ({})", file.display()),
+    }
+}
+
+/// Returns a warning if all users of this machine can read the hashes. The file's mode is not
+/// changed, since nodes may run as another user.
+pub fn open_to_all(file: &Path) -> Option<String> {
+    let mode = std::fs::metadata(file).ok()?.permissions().mode();
+    (mode & 0o004 != 0).then(|| {
+        format!(
+            "note: every user of this machine can read {0} and attack the password hashes in it. \
+             To prevent that, `chgrp` the file to the group of the user that runs the nodes, and \
+             `chmod 640 {0}`",
+            file.display()
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs::{Permissions, set_permissions};
+
+    #[test]
+    fn hashes_that_all_can_read_are_worth_a_note() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        for (mode, is_open) in [(0o644, true), (0o640, false), (0o600, false)] {
+            set_permissions(file.path(), Permissions::from_mode(mode)).expect("it is ours");
+            assert_eq!(open_to_all(file.path()).is_some(), is_open, "{mode:o}");
+        }
     }
 }

@@ -135,7 +135,7 @@ pub fn fetch(file: &Path, from: &Address) -> Result<PathBuf, String> {
     }
     write(file, &remote.members().apply(&text)?)?;
     if file::read(file).is_ok_and(|cluster| !cluster.users.is_empty()) {
-        crate::cli::passwd::open_to_all(file).inspect(|note| say!("{note}"));
+        file::open_to_all(file).inspect(|note| say!("{note}"));
     }
     Ok(file.to_path_buf())
 }
