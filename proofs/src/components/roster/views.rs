@@ -37,7 +37,7 @@ pub(super) fn systems() -> [System; 2] {
             "roster-views-ring",
             "5 nodes and 3 changes of a ring's view: joins, departures, forced removals, other \
              coordinators; any nodes silent",
-            1_470,
+            1_524,
             |fault| Views::<ring::View> { changes: 3, fault, protocol: PhantomData },
             &[
                 ("a ring's newcomer counts as a copy", Fault::TrustsTarget, KEPT),
@@ -283,9 +283,7 @@ impl<V: Protocol> Model for Views<V> {
         for nodes in (1..=V::ALL).filter(|it| it & !members == 0 && it.count_ones() <= 2) {
             actions.extend([Cause::Fail(nodes), Cause::ForceRemove(nodes)]);
         }
-        actions.extend(
-            each(members).map(Cause::Leave).chain(each(V::ALL & !members).map(Cause::Join)),
-        );
+        actions.extend(each(members).map(Cause::Leave).chain(each(V::ALL).map(Cause::Join)));
         actions.push(Cause::Copied);
         if view.is_settled() && set(view.coordinators()) == COORDINATORS[0] {
             actions.extend(COORDINATORS[1..].iter().copied().map(Cause::Coordinators));
