@@ -326,3 +326,27 @@ fn a_chain_that_lacks_copies_makes_a_node_wait_only_as_after_its_first_failure()
         assert_eq!((0..200).find(is_heeded), Some(ignored));
     }
 }
+
+#[test]
+fn a_members_report_counts_although_it_has_failed_before() {
+    let mut this = coordinator(1, &ALL);
+    this.state.as_mut().expect("a state").failed.insert(HEAD.into(), (1, 50));
+    this.hears(HEAD, Msg::Report(crate::chain::Report::Silent { epoch: 1 }));
+    assert!(known(&this).reports.contains_key(&HEAD.into()));
+}
+
+#[test]
+fn a_ring_lets_a_failed_newcomer_wait_its_whole_time() {
+    use crate::ring::{Nested, Report, Ring, View};
+    let view = View::stable(1, Ring::of((10..13).map(Id::from))).decided_by(Id::vec_from(0..3));
+    let mut store = Nested(crate::store::MapStore::default());
+    Coordinator::init(&mut store, view);
+    let coordinator = Coordinator::new(Vec::new(), Timeouts::default());
+    let mut this = crate::tests::Solo::start(coordinator, 1, store);
+    this.state.as_mut().expect("a state").failed.insert(NEWCOMER.into(), (3, 80));
+    let is_heeded = |_: &usize| {
+        this.hears(NEWCOMER, Msg::Report(Report::Join));
+        !this.state.as_ref().expect("a state").reports.is_empty()
+    };
+    assert_eq!((0..200).find(is_heeded), Some(80));
+}
