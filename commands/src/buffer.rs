@@ -4,8 +4,10 @@ mod cursor;
 mod gaps;
 mod pages;
 mod recent;
+mod row_value;
 
 pub(crate) use cursor::{Cursor, prefix_end};
+pub use row_value::RowValue;
 
 use crate::error::{Error, Result};
 use crate::interrupts::Interrupts;
@@ -50,7 +52,7 @@ pub(crate) struct Mark {
 /// The last write of a row.
 struct Write {
     /// `None` deletes the row.
-    value: Option<Bytes>,
+    value: Option<RowValue>,
     /// The number of marks that were set before it.
     marks: u64,
 }
@@ -65,6 +67,9 @@ pub(crate) struct Buffer<'a> {
     rows: &'a dyn Rows,
     /// The entry's index, or `None` in a read.
     pub index: Option<u64>,
+    /// The batch's encoded runs, and the index of the one that is being executed.
+    pub runs: &'a [&'a [u8]],
+    pub run: usize,
     writes: [Writes; 3],
     /// What `writes` held before the first write of each row after each mark that is in use.
     undo: Vec<(Table, Bytes, Option<Write>)>,
@@ -121,6 +126,8 @@ impl<'a> Buffer<'a> {
         Buffer {
             rows,
             index,
+            runs: &[],
+            run: 0,
             writes: Default::default(),
             undo: Vec::new(),
             messages: Vec::new(),
@@ -251,7 +258,12 @@ impl<'a> Buffer<'a> {
     pub fn get(&mut self, table: Table, key: &[u8]) -> Result<Option<Row>> {
         let row = match self.index {
             Some(_) if table != Table::Parts => self.recent(table, key).clone(),
-            index => current((&self.writes, index), (self.rows, &mut self.in_store), table, key),
+            index => current(
+                (&self.writes, self.runs, index),
+                (self.rows, &mut self.in_store),
+                table,
+                key,
+            ),
         };
         self.has_touched_data |= row.is_some();
         let bytes = row.as_ref().map_or(0, |row| row.value.len());
@@ -291,7 +303,7 @@ impl<'a> Buffer<'a> {
             self.in_store = true;
         };
         match self.writes[table as usize].get(key) {
-            Some(write) => write.value.as_deref().into_iter().for_each(look),
+            Some(write) => write.value.iter().for_each(|value| look(value.bytes(self.runs))),
             None => self.rows.get_with(table, key, &mut |_, value| look(value)),
         }
         self.in_store = false;
@@ -324,7 +336,12 @@ impl<'a> Buffer<'a> {
     /// Returns the entry's copy of a key's row, which a write has to update.
     fn recent(&mut self, table: Table, key: &[u8]) -> &mut Option<Row> {
         self.recent.entry(table, key, || {
-            current((&self.writes, self.index), (self.rows, &mut self.in_store), table, key)
+            current(
+                (&self.writes, self.runs, self.index),
+                (self.rows, &mut self.in_store),
+                table,
+                key,
+            )
         })
     }
 
@@ -357,9 +374,18 @@ impl<'a> Buffer<'a> {
 
     /// Writes a row, or deletes it if `value` is `None`.
     pub fn write(&mut self, table: Table, key: &[u8], value: Option<Bytes>) -> Result<()> {
-        let index = self.index.ok_or(Error::NeedsWrite)?;
+        self.write_value(table, key, value.map(RowValue::Owned))
+    }
+
+    /// Writes a part whose bytes may be those of an argument, which are then not copied.
+    pub fn write_piece(&mut self, key: &[u8], piece: &[u8]) -> Result<()> {
+        self.write_value(Table::Parts, key, Some(RowValue::of(piece, self.runs, self.run)))
+    }
+
+    fn write_value(&mut self, table: Table, key: &[u8], value: Option<RowValue>) -> Result<()> {
+        let (index, runs) = (self.index.ok_or(Error::NeedsWrite)?, self.runs);
         assert!(table == Table::Strings || key.len() <= ROW_KEY_BYTES, "a row key is too long");
-        let length = |value: &Option<Bytes>| value.as_ref().map_or(0, |value| value.len());
+        let length = |value: &Option<RowValue>| value.as_ref().map_or(0, |it| it.bytes(runs).len());
         if length(&value) > self.row_limit {
             self.exceeded = Some(format!(
                 "ERR a row exceeds the limit of {ROW_BYTES} bytes; nothing was changed"
@@ -367,7 +393,7 @@ impl<'a> Buffer<'a> {
             return Err(Error::TooLarge);
         }
         if table != Table::Parts {
-            let new = value.clone().map(|value| Row { index, value });
+            let new = value.as_ref().map(|value| Row { index, value: value.to_bytes(runs) });
             let old = std::mem::replace(self.recent(table, key), new);
             self.added_keys += i64::from(value.is_some()) - i64::from(old.is_some());
         }
@@ -456,7 +482,7 @@ impl<'a> Buffer<'a> {
     }
 
     /// The writes in order, one for each row.
-    pub fn into_writes(self) -> Vec<(Table, Bytes, Option<Bytes>)> {
+    pub fn into_writes(self) -> Vec<(Table, Bytes, Option<RowValue>)> {
         let mut all = Vec::with_capacity(self.writes.iter().map(BTreeMap::len).sum());
         for (table, writes) in
             [Table::Strings, Table::Keys, Table::Parts].into_iter().zip(self.writes)
@@ -469,13 +495,13 @@ impl<'a> Buffer<'a> {
 
 /// Reads a row from the writes of the entry with this index, or else from the store.
 fn current(
-    (writes, index): (&[Writes; 3], Option<u64>),
+    (writes, runs, index): (&[Writes; 3], &[&[u8]], Option<u64>),
     (rows, in_store): (&dyn Rows, &mut bool),
     table: Table,
     key: &[u8],
 ) -> Option<Row> {
     if let Some((write, index)) = writes[table as usize].get(key).zip(index) {
-        return write.value.clone().map(|value| Row { index, value });
+        return write.value.as_ref().map(|value| Row { index, value: value.to_bytes(runs) });
     }
     assert!(!*in_store, "the store has failed");
     *in_store = true;

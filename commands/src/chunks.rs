@@ -54,6 +54,16 @@ pub(crate) fn write(
     context.buffer.write(Table::Parts, &numbered_row(CHUNK, object, number), Some(bytes.into()))
 }
 
+/// Writes a piece of a long value.
+pub(crate) fn write_piece(
+    context: &mut Context,
+    object: &Object,
+    number: u64,
+    piece: &[u8],
+) -> Result<()> {
+    context.buffer.write_piece(&numbered_row(CHUNK, object, number), piece)
+}
+
 /// Deletes a chunk. A read deletes nothing, so it can hide records by removing them from its copy
 /// of a tree.
 pub(crate) fn delete(context: &mut Context, object: &Object, number: u64) -> Result<()> {
@@ -90,7 +100,8 @@ impl Chunks {
         }
         let first = self.last + 1;
         for piece in bytes.chunks(PIECE_BYTES) {
-            self.add(context, piece)?;
+            self.last += 1;
+            write_piece(context, &self.object, self.last, piece)?;
         }
         Ok(Cell::Apart { len: bytes.len(), first })
     }

@@ -4,6 +4,7 @@ use crate::answer::{
     FRAME_BYTES, put_blocked, put_moved, put_needs_write, put_page, put_reply, put_too_large,
     put_watched,
 };
+use crate::buffer::RowValue;
 use crate::codec::Reader;
 use crate::context::Context;
 use crate::error::{Error, NODE_FAILED, Result};
@@ -36,6 +37,20 @@ pub struct Executed {
     pub messages: Vec<Vec<u8>>,
 }
 
+/// The effects of a batch, whose writes may refer to its runs.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct ExecutedRef {
+    /// See [`Executed::writes`].
+    pub writes: Vec<(Table, Bytes, Option<RowValue>)>,
+    /// See [`Executed::keys`].
+    pub keys: u64,
+    /// See [`Executed::replies`].
+    pub replies: Vec<Vec<u8>>,
+    /// See [`Executed::messages`].
+    pub messages: Vec<Vec<u8>>,
+}
+
 /// Executes runs in order, as the log entry with this index, until the entry is full.
 ///
 /// Each of `scripts` is 40 hex digits of a SHA-1 and then the script's body. The first item always
@@ -52,13 +67,38 @@ pub fn execute_with(
     index: u64,
     rows: &dyn Rows,
 ) -> Executed {
+    let ExecutedRef { writes, keys, replies, messages } =
+        execute_ref(inputs, runs, scripts, index, rows);
+    Executed { writes: owned(writes, runs), keys, replies, messages }
+}
+
+/// Copies the values that refer to `runs`.
+pub(crate) fn owned(
+    writes: Vec<(Table, Bytes, Option<RowValue>)>,
+    runs: &[&[u8]],
+) -> Vec<(Table, Bytes, Option<Bytes>)> {
+    writes
+        .into_iter()
+        .map(|(of, key, value)| (of, key, value.map(|it| it.to_bytes(runs))))
+        .collect()
+}
+
+/// Executes runs as [`execute_with`] does, but copies no long value out of them.
+pub fn execute_ref(
+    inputs: Option<&Inputs>,
+    runs: &[&[u8]],
+    scripts: &[&[u8]],
+    index: u64,
+    rows: &dyn Rows,
+) -> ExecutedRef {
     if let Some(Inputs { clock, .. }) = inputs {
         clock.resume(rows.get(Table::Parts, TIME_ROW).and_then(|row| Reader(&row.value).i64()));
     }
     let mut done = execute_in(inputs, runs, scripts, index, rows, None);
     if let Some(time) = inputs.and_then(Inputs::time_to_store) {
         let at = done.writes.partition_point(|it| (it.0, &*it.1) < (Table::Parts, TIME_ROW));
-        done.writes.insert(at, (Table::Parts, TIME_ROW.into(), Some(time.to_be_bytes().into())));
+        let time = RowValue::Owned(time.to_be_bytes().into());
+        done.writes.insert(at, (Table::Parts, TIME_ROW.into(), Some(time)));
     }
     done
 }
@@ -72,15 +112,16 @@ pub(crate) fn execute_in(
     index: u64,
     rows: &dyn Rows,
     register: Option<(Option<&[u8]>, usize)>,
-) -> Executed {
+) -> ExecutedRef {
     // A ring's node has reserved memory for the batch and the stored value.
     let (register, stored) = register.unzip();
     let reserved = stored
         .map(|stored| stored + runs.iter().map(|run| run.len()).sum::<usize>() + BRIEF_GROWTH);
+    let encoded = runs;
     let runs: Vec<_> = runs.iter().map(|run| Run::decode(run)).collect();
     let header = Header::default();
     let mut context = Context::new(rows, Some(index), &header, scripts);
-    (context.register, context.inputs) = (register, inputs);
+    (context.register, context.inputs, context.buffer.runs) = (register, inputs, encoded);
     context.load_ownership();
     if register.is_some() {
         // A register is one row, which the limit on values bounds.
@@ -91,8 +132,9 @@ pub(crate) fn execute_in(
     let mut replies = vec![Vec::new(); runs.len()];
     // The bytes of the replies to earlier runs.
     let mut replied = 0;
-    'entry: for (run, out) in runs.iter().zip(&mut replies) {
+    'entry: for (number, (run, out)) in runs.iter().zip(&mut replies).enumerate() {
         let Some(run) = run else { continue };
+        context.buffer.run = number;
         context.start_run(&run.header);
         let carries_limits = run.header.level().carries_limits();
         for (place, item) in run.items.iter().enumerate() {
@@ -149,7 +191,7 @@ pub(crate) fn execute_in(
     let mut buffer = context.buffer;
     buffer.messages.extend(context.notes.into_message());
     let (keys, messages) = (buffer.keys(), std::mem::take(&mut buffer.messages));
-    Executed { writes: buffer.into_writes(), keys, replies, messages }
+    ExecutedRef { writes: buffer.into_writes(), keys, replies, messages }
 }
 
 /// Executes a run that is expected only to read, and returns the answers to a prefix of its items.

@@ -134,9 +134,10 @@ pub use spec::Spec;
 pub use table::{all, lookup};
 #[doc(hidden)]
 pub use {
+    buffer::RowValue,
     compat::{Clock, execute_at, read_at},
     dictionary::hash::of_name as field_hash,
-    entry::{execute_with, read_with, trial_read},
+    entry::{ExecutedRef, execute_ref, execute_with, read_with, trial_read},
     error::{NO_TIME, NODE_FAILED},
     fact::Fact,
     first_rows::first_rows,

@@ -155,7 +155,7 @@ impl Context<'_> {
             let piece = &bytes[done..][..part.len()];
             done += piece.len();
             if part.start == 0 && (part.end == CHUNK_BYTES || offset + done >= len) {
-                chunks::write(self, object, number, piece)?;
+                chunks::write_piece(self, object, number, piece)?;
             } else {
                 let old = chunks::read(self, object, number)?.unwrap_or_default();
                 chunks::write(self, object, number, overlaid(&old, part.end, part.start, piece))?;

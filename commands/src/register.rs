@@ -63,7 +63,8 @@ impl<'a> Register<'a> {
         let register = (self.key, self.held.as_ref().map_or(0, |held| held.value.len()));
         let done = execute_in(inputs, runs, scripts, self.version + 1, self, Some(register));
         let time = inputs.and_then(Inputs::time_to_store).or(self.time());
-        let mut values = done.writes.into_iter().map(|(.., value)| value);
+        let mut values =
+            done.writes.into_iter().map(|(.., value)| value.map(|it| it.to_bytes(runs)));
         let write = values
             .next()
             .map(|value| Some(Held { time, ..Held::of_rows(value?, values.next().flatten()) }));

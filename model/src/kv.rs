@@ -16,6 +16,7 @@
 
 mod annotated;
 pub(crate) mod batch;
+mod slice;
 mod wire;
 
 pub use batch::{Batch, Effects, MAX_BATCH_BYTES, MAX_ROW_BYTES, MAX_WRITES};
@@ -26,6 +27,7 @@ pub(crate) use {annotated::held, batch::is_storable, wire::RowKey};
 use batch::Payload;
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
+use std::cmp::Ordering;
 use std::fmt::{self, Debug, Formatter};
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
@@ -60,10 +62,18 @@ pub enum Table {
 #[derive(Clone, Eq, Ord, PartialEq, PartialOrd)]
 pub struct Value(Content);
 
-#[derive(Clone, Eq, Ord, PartialEq, PartialOrd)]
+/// A third variant would make every value larger, so a slice is stored as a payload.
+#[derive(Clone)]
 enum Content {
     Bytes(Bytes),
     Payload(Arc<Payload>),
+}
+
+/// What a value holds, however it is stored.
+#[derive(Eq, Ord, PartialEq, PartialOrd)]
+enum ContentRef<'a> {
+    Bytes(&'a [u8]),
+    Payload(&'a Arc<Payload>),
 }
 
 /// Shared, immutable bytes that serialize as one byte string rather than as a sequence of numbers.
@@ -257,9 +267,10 @@ impl Value {
     pub fn into_shared(self) -> Arc<[u8]> {
         match self.0 {
             Content::Bytes(bytes) => bytes.0,
-            Content::Payload(_) => {
-                self.annotation().map_or_else(Arc::default, |it| it.bytes.clone().into_shared())
-            }
+            Content::Payload(_) => match self.annotation() {
+                Some(annotated) => annotated.bytes.clone().into_shared(),
+                None => self[..].into(),
+            },
         }
     }
 
@@ -268,6 +279,42 @@ impl Value {
     pub fn as_number(&self) -> Option<i64> {
         let number: i64 = std::str::from_utf8(self).ok()?.parse().ok()?;
         (number.to_string().as_bytes() == &**self).then_some(number)
+    }
+}
+
+impl Content {
+    #[inline]
+    fn get(&self) -> ContentRef<'_> {
+        match self {
+            Content::Bytes(bytes) => ContentRef::Bytes(&bytes.0),
+            Content::Payload(payload) => match &**payload {
+                Payload::Slice(slice) => ContentRef::Bytes(slice.bytes()),
+                _ => ContentRef::Payload(payload),
+            },
+        }
+    }
+}
+
+impl Eq for Content {}
+
+impl PartialEq for Content {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        self.get() == other.get()
+    }
+}
+
+impl Ord for Content {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.get().cmp(&other.get())
+    }
+}
+
+impl PartialOrd for Content {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 
@@ -317,9 +364,9 @@ impl Deref for Key {
 impl Deref for Value {
     type Target = [u8];
     fn deref(&self) -> &[u8] {
-        match &self.0 {
-            Content::Bytes(bytes) => &bytes.0,
-            Content::Payload(_) => self.annotation().map_or(&[], |it| &it.bytes),
+        match self.0.get() {
+            ContentRef::Bytes(bytes) => bytes,
+            ContentRef::Payload(_) => self.annotation().map_or(&[], |it| &it.bytes),
         }
     }
 }
@@ -337,9 +384,9 @@ impl Hash for Key {
 
 impl Hash for Value {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        match &self.0 {
-            Content::Bytes(bytes) => bytes.hash(hasher),
-            Content::Payload(payload) => payload.hash(hasher),
+        match self.0.get() {
+            ContentRef::Bytes(bytes) => bytes.hash(hasher),
+            ContentRef::Payload(payload) => payload.hash(hasher),
         }
     }
 }

@@ -116,9 +116,9 @@ impl Cursor {
                 written.next_if(|(key, _)| stored.peek().is_none_or(|it| !precedes(&it.0, key)));
             let (key, value) = if let Some((key, write)) = write {
                 stored.next_if(|it| it.0 == **key);
-                (*key, write.value.as_ref())
+                (*key, write.value.as_ref().map(|value| value.to_bytes(buffer.runs)))
             } else if let Some((key, row)) = stored.next() {
-                (key, Some(&row.value))
+                (key, Some(row.value.clone()))
             } else {
                 break;
             };
@@ -129,7 +129,7 @@ impl Cursor {
             buffer.passed_deleted |= value.is_none();
             if let Some(value) = value {
                 bytes += key.len() + value.len();
-                self.page.push_back((key.clone(), value.clone()));
+                self.page.push_back((key.clone(), value));
             }
         }
         buffer.has_touched_data |= !self.page.is_empty();

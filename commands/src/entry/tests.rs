@@ -525,3 +525,24 @@ fn a_panic_of_a_command_is_its_error_and_one_of_the_store_is_not(level: Level) {
     let panic = catch_unwind(AssertUnwindSafe(|| execute(&[&run], &[], 1, &Failing)));
     assert_eq!(panic.expect_err("it unwinds").downcast_ref(), Some(&"the disk has failed"));
 }
+
+#[test]
+fn long_arguments_stay_in_their_runs_and_later_commands_read_them() {
+    let store = Store::newest();
+    let long = String::from_iter((0..10_000).map(|number| format!("{number:05}")));
+    let runs = [
+        run_of(&store, &[&format!("SET a {long}"), &format!("SET gone {long}")]),
+        run_of(&store, &[&format!("HSET h f {long}"), "SET gone 1", "SETRANGE a 0 0"]),
+        run_of(&store, &["COPY h copy", "GET a", "HGET copy f"]),
+    ];
+    let runs = runs.each_ref().map(|run| &run[..]);
+    let done = store.with_inputs(|inputs| execute_ref(inputs, &runs, &[], 1, &store.rows));
+    assert_eq!(show(&done.replies[2]).matches(&long).count(), 2);
+    let mut shared = [0; 3];
+    for (.., value) in &done.writes {
+        if let Some(RowValue::InRun(run, range)) = value {
+            shared[*run as usize] += range.len();
+        }
+    }
+    assert_eq!(shared, [long.len() - 20_416, long.len(), 0], "SETRANGE copies one chunk");
+}

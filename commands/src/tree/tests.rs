@@ -76,7 +76,7 @@ fn a_tree_grows_and_shrinks_as_a_vector_does_and_leaves_no_chunk_behind() {
         let used = check(&tree, &mut context, &tree.root, &mut keys);
         assert!(keys.is_sorted());
         heights.push(tree.root.height);
-        let writes = context.buffer.into_writes();
+        let writes = crate::entry::owned(context.buffer.into_writes(), &[]);
         store.rows.apply(round, &writes);
         assert_eq!(store.parts(), used, "round {round}");
     }

@@ -5,7 +5,8 @@
 //! with the empty key or in an [`Outcome::Value`]. Only this module and `wire` know that. All other
 //! code uses [`Op::batch`], [`Op::effects`] and [`Outcome::replies`].
 
-use super::{Content, Key, MAX_KEY_BYTES, Op, Outcome, Value};
+use super::slice::Slice;
+use super::{Content, ContentRef, Key, MAX_KEY_BYTES, Op, Outcome, Value};
 use crate::encoding::prints_decoded;
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Debug, Formatter};
@@ -75,6 +76,9 @@ pub(super) enum Payload {
     /// A batch and the outcome of each attempt to propose it. Used only inside a ring's gateway.
     #[serde(skip)]
     Proposed(Op, Vec<Outcome>),
+    /// Plain bytes inside another value. [`Value::payload`] never returns this.
+    #[serde(skip)]
+    Slice(Slice),
 }
 
 /// A string with its metadata: see [`Value::annotated`].
@@ -183,6 +187,7 @@ impl Payload {
             Payload::Replies(replies) => bytes(replies.iter().flatten()),
             Payload::Annotated(annotated) => annotated.bytes.len(),
             Payload::Proposed(op, _) => op.bytes(),
+            Payload::Slice(slice) => slice.bytes().len(),
         }
     }
 }
@@ -193,9 +198,9 @@ impl Value {
     }
 
     pub(super) fn payload(&self) -> Option<&Payload> {
-        match &self.0 {
-            Content::Payload(payload) => Some(payload),
-            Content::Bytes(_) => None,
+        match self.0.get() {
+            ContentRef::Payload(payload) => Some(payload),
+            ContentRef::Bytes(_) => None,
         }
     }
 }

@@ -5,7 +5,7 @@
 //! whatever holds the key. So data without batches has the same encoding in every release.
 
 use super::batch::Payload;
-use super::{Bytes, Content, Key, Op, Outcome, Refusal, Table, Value};
+use super::{Bytes, Content, ContentRef, Key, Op, Outcome, Refusal, Table, Value};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use std::fmt::{self, Formatter};
 
@@ -104,9 +104,9 @@ impl<'de> Deserialize<'de> for Key {
 
 impl Serialize for Value {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match &self.0 {
-            Content::Bytes(bytes) => WireValue(bytes).serialize(serializer),
-            Content::Payload(_) => Err(ser::Error::custom("a batch is not the value of a key")),
+        match self.0.get() {
+            ContentRef::Bytes(bytes) => WireValue(ByteString(bytes)).serialize(serializer),
+            ContentRef::Payload(_) => Err(ser::Error::custom("a batch is not the value of a key")),
         }
     }
 }
@@ -173,6 +173,14 @@ impl<'de> Deserialize<'de> for Outcome {
             WireOutcome::Unknown => Outcome::Unknown,
             WireOutcome::Payload(payload) => Outcome::Value(Value::holding(payload)),
         })
+    }
+}
+
+struct ByteString<'a>(&'a [u8]);
+
+impl Serialize for ByteString<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self.0)
     }
 }
 

@@ -2,7 +2,7 @@
 //! types of the `model` and `commands` crates.
 
 use crate::node::inputs::{Step, with_inputs};
-use chainring_commands::{self as commands, Bytes};
+use chainring_commands::{self as commands, Bytes, RowValue};
 use chainring_model::kv::{Batch, Effects, Key, Table, Value};
 use chainring_model::machine::{Machine, Order, Rows};
 use std::ops::Bound;
@@ -21,10 +21,18 @@ impl Machine for Redis {
         let [runs, scripts] = [&batch.runs, &batch.shared]
             .map(|parts| parts.iter().map(|part| &part[..]).collect::<Vec<_>>());
         let done = with_inputs(Step::Write, |inputs| {
-            commands::execute_with(inputs, &runs, &scripts, index, &Stored(rows))
+            commands::execute_ref(inputs, &runs, &scripts, index, &Stored(rows))
         });
+        let shares = is_worth_sharing(&runs, done.writes.iter().filter_map(|it| it.2.as_ref()));
+        let to_value = |value| match value {
+            RowValue::Owned(bytes) => Value::of(bytes),
+            RowValue::InRun(run, at) => {
+                let (run, at) = (&batch.runs[run as usize], at.start as usize..at.end as usize);
+                if shares { run.slice(at) } else { run[at].into() }
+            }
+        };
         let writes = done.writes.into_iter();
-        let writes = writes.map(|(of, key, value)| (Key::of(table(of), key), value.map(Value::of)));
+        let writes = writes.map(|(of, key, value)| (Key::of(table(of), key), value.map(to_value)));
         let replies = done.replies.into_iter().map(Value::from).collect();
         let mut effects = Effects::new(writes.collect(), done.keys, replies);
         effects.messages = done.messages.into_iter().map(Value::from).collect();
@@ -35,6 +43,14 @@ impl Machine for Redis {
         with_inputs(Step::Read, |inputs| commands::read_with(inputs, run, &Stored(rows), room))
             .into()
     }
+}
+
+/// Returns whether the rows use nearly all bytes of the runs. A row that shares its run keeps all
+/// of it in memory, while the log's bounds count only the row.
+fn is_worth_sharing<'a>(runs: &[&[u8]], values: impl Iterator<Item = &'a RowValue>) -> bool {
+    let in_run = |value: &RowValue| if let RowValue::InRun(_, at) = value { at.len() } else { 0 };
+    let total: usize = runs.iter().map(|run| run.len()).sum();
+    values.map(in_run).sum::<usize>() >= total - total / 8
 }
 
 /// The rows of a replica, as commands read them.
