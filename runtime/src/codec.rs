@@ -34,6 +34,7 @@
 //! decoder prevents that.)
 
 use std::cell::Cell;
+use std::collections::HashMap;
 use std::fmt;
 use std::marker::PhantomData;
 use std::ops::Range;
@@ -41,6 +42,7 @@ use std::ops::Range;
 use bincode::config::{self, Configuration};
 use bincode::enc::write::Writer;
 use bincode::error::EncodeError;
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::{
     self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess,
@@ -170,6 +172,21 @@ pub(crate) fn encode_noting<T: Serialize + ?Sized>(
     append(value, (bytes, strings), MAX_LARGE_BYTES, MAX_LARGE_BYTES).map(drop)
 }
 
+/// Encodes a value of up to [`MAX_LARGE_BYTES`] as consecutive parts. A byte string of the value
+/// that has the address and length of one in `shared` becomes a part without being copied.
+pub(crate) fn encode_parts<T: Serialize>(
+    value: &T,
+    shared: Vec<Bytes>,
+) -> Result<Vec<Bytes>, CodecError> {
+    let shortest = shared.iter().map(Bytes::len).min().unwrap_or(usize::MAX);
+    let shared = shared.into_iter().map(|it| (it.as_ptr_range(), it)).collect();
+    let mut writer = Parts { shared, shortest, done: Vec::new(), last: Vec::new(), length: 0 };
+    let result = bincode::serde::encode_into_writer(value, &mut writer, CONFIG);
+    result.map_err(|error| CodecError::Encode(error.to_string()))?;
+    writer.done.push(writer.last.into());
+    Ok(writer.done)
+}
+
 /// Appends at most `copied` bytes of `value`, and returns its whole length.
 fn append<T: Serialize + ?Sized>(
     value: &T,
@@ -290,6 +307,32 @@ impl Writer for Appender<'_> {
             self.bytes.extend_from_slice(more);
         } else if self.length > self.limit {
             return Err(EncodeError::UnexpectedEnd);
+        }
+        Ok(())
+    }
+}
+
+/// The writer of [`encode_parts`].
+struct Parts {
+    shared: HashMap<Range<*const u8>, Bytes>,
+    shortest: usize,
+    done: Vec<Bytes>,
+    last: Vec<u8>,
+    length: usize,
+}
+
+impl Writer for Parts {
+    fn write(&mut self, more: &[u8]) -> Result<(), EncodeError> {
+        self.length += more.len();
+        if self.length > MAX_LARGE_BYTES {
+            return Err(EncodeError::UnexpectedEnd);
+        }
+        if more.len() >= self.shortest
+            && let Some(shared) = self.shared.get(&more.as_ptr_range())
+        {
+            self.done.extend([std::mem::take(&mut self.last).into(), shared.clone()]);
+        } else {
+            self.last.extend_from_slice(more);
         }
         Ok(())
     }

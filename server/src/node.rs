@@ -433,7 +433,7 @@ impl<P: Operate> Running<P> {
         let transport_ref = transport.get_or_init(|| attached);
         let router = Router::new(routes.clone(), transport_ref.post_by(P::purpose));
         post.get_or_init(|| Mutex::new(router));
-        let large = receiver.carry_large(transport_ref, P::purpose)?;
+        let large = receiver.carry_large_sharing(transport_ref, P::purpose, P::written_values)?;
         let mut beside = members.run(&transport);
         admit(&members, || _ = receiver.turn()).await?;
         let witness = witness.start(transport_ref.urgent_post())?;

@@ -70,8 +70,9 @@ fn used(cluster: &Cluster) -> [usize; 3] {
     })
 }
 
-/// Sends these loads at once, from clients that take the `nodes` in turn.
-fn bears(cluster: &Cluster, loads: &[Load], nodes: &[usize]) {
+/// Sends these loads at once, from clients that take the `nodes` in turn. Returns the most
+/// MiB that a node has used.
+fn bears(cluster: &Cluster, loads: &[Load], nodes: &[usize]) -> usize {
     let epochs = || [0, 1, 2].map(|node| Client::of(cluster, node).info("epoch"));
     let (before, mut peak) = (epochs(), 0);
     let name = if let [load] = loads { load.name } else { "all at once" };
@@ -95,10 +96,11 @@ fn bears(cluster: &Cluster, loads: &[Load], nodes: &[usize]) {
     });
     assert!(peak <= MEMORY, "{name}: {peak} MiB");
     assert_eq!(epochs(), before, "{name}");
+    peak
 }
 
 fn bears_alone_and_at_once(cluster: &Cluster, loads: &[Load]) {
-    loads.chunks(1).for_each(|load| bears(cluster, load, &[0]));
+    loads.chunks(1).for_each(|load| _ = bears(cluster, load, &[0]));
     bears(cluster, loads, &[0]);
     bears(cluster, loads, &[0, 1, 2]);
     until_memory_is_returned(cluster);
@@ -229,4 +231,17 @@ fn every_load_on_a_ring() {
     (100..140).for_each(|key| bears(&cluster, &[bitmaps(1, key)], &[0]));
     let lengths = answered("STRLEN", 1, &each(20, |it, at| it.strlen(100 + at)));
     bears_alone_and_at_once(&cluster, &[bitmaps(100, 0), lengths, bitmaps(20, 120)]);
+}
+
+#[test]
+fn a_large_value_takes_at_most_four_times_its_size_at_each_member() {
+    const SIZE: usize = 60;
+    let (cluster, mut rng) = (start(Protocol::Chain, false), fastrand::Rng::with_seed(1));
+    let value = Vec::from_iter((0..MIB).map(|_| rng.u8(..))).repeat(SIZE);
+    let before = used(&cluster).into_iter().max().unwrap();
+    let peak = bears(&cluster, &[answered("SET", 1, pipe().set("k", &value))], &[0]);
+    assert!(peak <= before + 4 * SIZE, "from {before} to {peak} MiB");
+    for node in 0..3 {
+        assert!(answer(|| cluster.connect(node).get::<_, Vec<u8>>("k")) == value);
+    }
 }

@@ -12,13 +12,18 @@
 //!
 //! To a protocol all of this is loss, duplication and reordering.
 
+mod record;
 mod worker;
 
+pub(super) use record::LargeRecord;
+
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -32,6 +37,18 @@ const JOBS: usize = 256;
 
 /// Maximum number of one outbox's messages in that queue. Each may hold its own copy of a value.
 const SENDS: usize = 12;
+
+/// The length from which a byte string of a message is shared. Shorter ones are copied.
+const SHARED_BYTES: usize = 1024;
+
+/// Lets [`Bytes`] own a message's byte string.
+struct Owner<S>(S);
+
+impl<S: Deref<Target = [u8]>> AsRef<[u8]> for Owner<S> {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
 
 /// Creates outboxes that also send large messages: see [`Receiver::carry_large`].
 pub struct LargeMessages<Msg> {
@@ -66,8 +83,32 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned + Send + 'static> Rec
         transport: &Transport,
         purpose: fn(&Msg) -> Purpose,
     ) -> Result<LargeMessages<Msg>, TransportError> {
+        self.carry_large_sharing::<Bytes>(transport, purpose, |_, _| ())
+    }
+
+    /// Works like [`carry_large`](Self::carry_large). `strings` visits byte strings of a message
+    /// whose clones share their memory. QUIC sends those without a copy of the whole message.
+    ///
+    /// # Errors
+    /// If the thread cannot start.
+    #[doc(hidden)]
+    pub fn carry_large_sharing<S: Clone + Deref<Target = [u8]> + Send + 'static>(
+        &mut self,
+        transport: &Transport,
+        purpose: fn(&Msg) -> Purpose,
+        strings: fn(&Msg, &mut dyn FnMut(&S)),
+    ) -> Result<LargeMessages<Msg>, TransportError> {
+        let strings = Box::new(move |msg: &Msg| {
+            let mut long = Vec::new();
+            strings(msg, &mut |string| {
+                if string.len() >= SHARED_BYTES {
+                    long.push(Bytes::from_owner(Owner(string.clone())));
+                }
+            });
+            long
+        });
         let (jobs, queue) = sync_channel(JOBS);
-        let worker = Worker::new(Arc::downgrade(&self.routes), purpose);
+        let worker = Worker::new(Arc::downgrade(&self.routes), purpose, strings);
         let shared = Arc::downgrade(&self.shared);
         let thread = thread::Builder::new().name("large".to_string());
         thread.spawn(move || worker.run(&queue, &shared)).map_err(TransportError::Thread)?;

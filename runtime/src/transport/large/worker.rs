@@ -13,10 +13,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stateright::actor::Id;
 
+use super::LargeRecord;
 use crate::driver::Routes;
 use crate::transport::PeerErrorKind;
 use crate::transport::counters::add;
-use crate::transport::quic::{Route, records};
+use crate::transport::quic::Route;
 use crate::transport::socket::SharedSocket;
 use crate::transport::transfers::{BUFFERED_BYTES, Event, INBOX_WEIGHT, Purpose, Transfers};
 use crate::transport::wire::{self, Fingerprint, Kind};
@@ -48,29 +49,29 @@ struct Kept<Msg> {
     used: Instant,
     /// The start and the end of the transfer.
     transfer: Range<Instant>,
-    /// The record, until QUIC has delivered or lost it.
-    record: Weak<Vec<u8>>,
+    /// Lives until QUIC has delivered or lost the record.
+    record: Weak<()>,
 }
 
-struct SharedRecord(Arc<Vec<u8>>);
-
-impl AsRef<[u8]> for SharedRecord {
-    fn as_ref(&self) -> &[u8] {
-        &self.0
-    }
-}
+/// Lists the long byte strings of a message.
+pub(super) type Strings<Msg> = Box<dyn Fn(&Msg) -> Vec<Bytes> + Send>;
 
 /// The thread's state. Its references are weak, so that it keeps no socket open.
 pub(super) struct Worker<Msg> {
     routes: Weak<Routes<Msg>>,
     purpose: fn(&Msg) -> Purpose,
+    strings: Strings<Msg>,
     sent: Vec<Kept<Msg>>,
     received: Vec<Kept<Msg>>,
 }
 
 impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
-    pub fn new(routes: Weak<Routes<Msg>>, purpose: fn(&Msg) -> Purpose) -> Self {
-        Worker { routes, purpose, sent: Vec::new(), received: Vec::new() }
+    pub fn new(
+        routes: Weak<Routes<Msg>>,
+        purpose: fn(&Msg) -> Purpose,
+        strings: Strings<Msg>,
+    ) -> Self {
+        Worker { routes, purpose, strings, sent: Vec::new(), received: Vec::new() }
     }
 
     pub fn run(mut self, jobs: &Receiver<Job<Msg>>, shared: &Weak<SharedSocket>) {
@@ -112,23 +113,25 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
         if queued + shared.large_fragmenter().queued(to) >= transfers.allowance {
             return add(&counters.large_given_up, 1);
         }
-        let (mut encoded, is_quic) = (Vec::new(), shared.route(to) != Route::Compat);
-        let start = if is_quic { records::begin(&mut encoded, (src, dst)) } else { 0 };
-        let checksum = working(transfers, || {
-            codec::encode_large_into(&msg, &mut encoded)
-                .map(|()| crc32fast::hash(&encoded[start..]))
+        let is_quic = shared.route(to) != Route::Compat;
+        let encoded = working(transfers, || {
+            let strings = if is_quic { (self.strings)(&msg) } else { Vec::new() };
+            let parts = codec::encode_parts(&msg, strings).ok()?;
+            let mut checksum = crc32fast::Hasher::new();
+            parts.iter().for_each(|part| checksum.update(part));
+            Some((parts, (src, dst, checksum.finalize())))
         });
-        let Ok(checksum) = checksum else { return add(&counters.not_sendable, 1) };
-        let (name, bytes, now) = ((src, dst, checksum), encoded.len(), Instant::now());
+        let Some((mut parts, name)) = encoded else { return add(&counters.not_sendable, 1) };
+        let (bytes, now) = (parts.iter().map(Bytes::len).sum::<usize>(), Instant::now());
         if total + bytes > BUFFERED_BYTES {
             return add(&counters.large_given_up, 1);
         }
         add(&counters.messages_sent, 1);
         add(&counters.large_sent, 1);
         let record = if is_quic {
-            records::end(&mut encoded, start);
-            send_record(shared, to, Arc::new(encoded))
+            send_record(shared, to, LargeRecord::new((src, dst), parts))
         } else {
+            let encoded = parts.remove(0).into(); // the only part, since nothing is shared
             let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
             shared.paths.to(to, (src, dst), shared).note_fragmented((src, dst), now);
             shared.large_fragmenter().start_named(to, name, encoded, now, counters, &mut send);
@@ -237,10 +240,10 @@ fn notify(shared: &SharedSocket, kind: Kind, name: Fingerprint, to: SocketAddr) 
     shared.notify(kind, &body, to);
 }
 
-fn send_record(shared: &SharedSocket, to: SocketAddr, record: Arc<Vec<u8>>) -> Weak<Vec<u8>> {
-    let in_transit = Arc::downgrade(&record);
+fn send_record(shared: &SharedSocket, to: SocketAddr, record: LargeRecord) -> Weak<()> {
+    let in_transit = record.in_transit();
     if let Some(mut quic) = shared.quic() {
-        quic.submit_large(to, Bytes::from_owner(SharedRecord(record)), Instant::now());
+        quic.submit_large(to, record, Instant::now());
         quic.flush(shared, Instant::now());
         if quic.take_wakeup() {
             shared.wake_receiver();

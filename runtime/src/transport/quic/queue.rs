@@ -11,6 +11,7 @@ use hashbrown::hash_map::Entry;
 use quinn_proto::{Connection, Dir, StreamId};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::transport::large::LargeRecord;
 use crate::transport::transfers::{Purpose, SHORT};
 
 /// Maximum bytes that QUIC is given at once. Acknowledgements are noticed in these units.
@@ -72,9 +73,10 @@ pub struct Queue {
     /// The congestion window, beyond which hardly anything has left yet.
     window: u64,
     end: u64,
-    /// The bytes after `written`: first `pieces`, and then `tail`.
+    /// The bytes after `written`: first `pieces`, and then `tail` or `large`.
     pieces: VecDeque<Bytes>,
     tail: Vec<u8>,
+    large: VecDeque<LargeRecord>,
     /// The unacknowledged messages, oldest first.
     messages: VecDeque<Message>,
     /// The end of the latest of them with each hash.
@@ -131,16 +133,12 @@ impl Queue {
         true
     }
 
-    /// Appends a record without copying it.
-    pub fn push_shared(&mut self, mut record: Bytes, now: Instant) {
-        self.close_tail();
-        self.end += record.len() as u64;
-        let (length, end) = (record.len(), self.end);
-        self.messages.push_back(Message { length, since: now, end, hash: None });
-        while !record.is_empty() {
-            let piece = Piece(record.split_to(PIECE.min(record.len())), Arc::clone(&self.acked));
-            self.pieces.push_back(Bytes::from_owner(piece));
-        }
+    /// Appends a record to [`Stream::Large`], which carries nothing else.
+    pub fn push_large(&mut self, record: LargeRecord, now: Instant) {
+        let length = record.remaining();
+        self.end += length as u64;
+        self.messages.push_back(Message { length, since: now, end: self.end, hash: None });
+        self.large.push_back(record);
     }
 
     /// Returns the oldest unacknowledged message.
@@ -191,7 +189,7 @@ impl Queue {
         let limit = self.acked.load(Relaxed) + 3 * self.window + PIECE as u64;
         while self.written < limit.min(self.end) {
             if self.pieces.is_empty() {
-                self.close_tail();
+                self.next_piece();
             }
             let piece = std::slice::from_mut(&mut self.pieces[0]);
             let Ok(written) = stream.write_chunks(piece) else { return };
@@ -200,6 +198,15 @@ impl Queue {
                 return;
             }
             self.pieces.pop_front();
+        }
+    }
+
+    fn next_piece(&mut self) {
+        let Some(record) = self.large.front_mut() else { return self.close_tail() };
+        let piece = Piece(record.take(PIECE), Arc::clone(&self.acked));
+        self.pieces.push_back(Bytes::from_owner(piece));
+        if record.remaining() == 0 {
+            self.large.pop_front();
         }
     }
 

@@ -32,6 +32,14 @@ pub fn end(bytes: &mut [u8], message: usize) {
     bytes[message - 4..message].copy_from_slice(&length.to_le_bytes());
 }
 
+/// Returns the header for a message of this length, which must be below 4 GiB.
+pub fn header_of(ids: (Id, Id), length: usize) -> Vec<u8> {
+    let mut header = Vec::new();
+    let end = begin(&mut header, ids);
+    header[end - 4..].copy_from_slice(&(length as u32).to_le_bytes());
+    header
+}
+
 /// Parses the first record, and returns it with the remaining bytes.
 pub(in crate::transport) fn split(bytes: &[u8]) -> Result<(Record<'_>, &[u8]), Rejection> {
     let mut fields = Fields(bytes);

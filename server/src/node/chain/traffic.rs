@@ -10,7 +10,7 @@ use chainring_commands::{first_rows, long_string_len, trial_read};
 use chainring_model::busy::{Heard, Policy};
 use chainring_model::chain::{self, ChainState, GatewayState, Reads, ReplicaState, Report};
 use chainring_model::coordinator::{self, msg::Ask};
-use chainring_model::kv::{Key, OpId, Table};
+use chainring_model::kv::{Key, OpId, Table, Value};
 use chainring_model::shaping::ChainShaping;
 use chainring_runtime::driver::RequestId;
 use chainring_runtime::transport::Purpose;
@@ -48,6 +48,19 @@ impl Traffic for ChainProtocol {
             chain::Msg::Rows(copied) => rows(&copied.rows),
             chain::Msg::Changes(missed) => missed.changes.iter().for_each(|change| rows(change)),
             // The sizes of a batch's values are recorded later, when the batch commits.
+            _ => {}
+        }
+    }
+
+    fn written_values(msg: &chain::Msg, each: &mut dyn FnMut(&Value)) {
+        match msg {
+            chain::Msg::Request(request) => {
+                request.op.batch().into_iter().flat_map(|batch| &batch.runs).for_each(each);
+            }
+            chain::Msg::Update(update) => {
+                let writes = update.entry.op.effects().into_iter().flat_map(|it| &it.writes);
+                writes.filter_map(|(_, value)| value.as_ref()).for_each(each);
+            }
             _ => {}
         }
     }

@@ -4,6 +4,7 @@
 use super::{Protocol, StoreOf};
 use crate::config::NodeConfig;
 use chainring_model::busy::{Heard, Policy};
+use chainring_model::kv::Value;
 use chainring_model::shaping::Shaping;
 use chainring_runtime::driver::RequestId;
 use chainring_runtime::transport::Purpose;
@@ -45,6 +46,9 @@ pub(crate) trait Traffic: Protocol {
 
     /// Calls `each` with the key and length of every value that a message carries to a replica.
     fn values(msg: &Self::Msg, each: impl FnMut(&[u8], usize));
+
+    /// Visits the values of a write, which the sender keeps anyway. The transport shares them.
+    fn written_values(msg: &Self::Msg, each: &mut dyn FnMut(&Value));
 
     /// Tells the transport how urgent a message is, and how it is retried.
     fn purpose(msg: &Self::Msg) -> Purpose;

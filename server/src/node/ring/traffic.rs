@@ -7,6 +7,7 @@ use crate::node::protocol::{Needs, StoreOf, Traffic, Write};
 use chainring_model::busy::{Heard, Policy};
 use chainring_model::extension::{Extension, Packet};
 use chainring_model::kv;
+use chainring_model::kv::Value;
 use chainring_model::ring::encoding::Message;
 use chainring_model::ring::{self, RingState};
 use chainring_model::shaping::RingShaping;
@@ -34,6 +35,10 @@ impl Traffic for RingProtocol {
         for copy in copies {
             each(&copy.key, length(&copy.content));
         }
+    }
+
+    fn written_values(msg: &Self::Msg, each: &mut dyn FnMut(&Value)) {
+        accepts(msg).iter().filter_map(|accept| accept.content.value.as_ref()).for_each(each);
     }
 
     fn purpose(msg: &Self::Msg) -> Purpose {
