@@ -31,6 +31,7 @@
 mod chains;
 mod check;
 mod coordinators;
+mod document;
 mod door;
 mod file;
 mod grow;
@@ -53,6 +54,8 @@ mod units;
 mod user;
 mod zones;
 
+#[doc(hidden)]
+pub use document::Document;
 pub use door::DoorConfig;
 pub use file::write;
 pub use grow::Changes;

@@ -14,7 +14,9 @@ pub use remote::Remote;
 pub(crate) use remote::{Answer, Question};
 
 use crate::address::Address;
-use crate::config::{self, Addresses, Cluster, GivenOut, NodeConfig, NodeTable, Protocol, Tuning};
+use crate::config::{
+    self, Addresses, Cluster, Document, GivenOut, NodeConfig, NodeTable, Protocol, Tuning,
+};
 use crate::files;
 use chainring_model::roster::{self, Entry, Objection};
 use serde::{Deserialize, Serialize};
@@ -22,7 +24,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io;
 use std::path::Path;
-use toml_edit::{DocumentMut, Item, Table, value};
+use toml_edit::{Item, Table, value};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The file in a node's directory.
@@ -156,10 +158,8 @@ impl Members {
     /// Writes addresses and stores into a text, where it says otherwise.
     fn edit(&self, text: &str) -> Result<String, String> {
         let file = Self::of_file(text)?;
-        let mut document: DocumentMut = text.parse().map_err(said)?;
-        let tables = document.get_mut("node").and_then(Item::as_array_of_tables_mut);
-        let tables = tables.ok_or("the cluster file must list its nodes as [[node]] tables")?;
-        for table in tables.iter_mut() {
+        let mut document = Document::parse(text)?;
+        for table in document.tables("node")?.iter_mut() {
             let id = table.get("id").and_then(Item::as_integer).and_then(|id| id.try_into().ok());
             let Some((old, new)) = id.and_then(|id| file.node(id).zip(self.node(id))) else {
                 continue;
@@ -176,7 +176,7 @@ impl Members {
 
     /// Writes the highest ids into a text, if they are higher than those that it has `recorded`.
     fn with_highest_ids(&self, text: &str, recorded: GivenOut) -> Result<String, String> {
-        let mut document: DocumentMut = text.parse().map_err(said)?;
+        let mut document = Document::parse(text)?;
         let GivenOut { node, actor } = highest(recorded, self.highest_ids);
         if (GivenOut { node, actor }) != recorded {
             let ids = [("node", node), ("actor", actor)];

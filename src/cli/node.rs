@@ -80,14 +80,6 @@ pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
     // The stores of several nodes of one file may be made at the same time.
     let _lock = if *write { Some(lock(config)?) } else { None };
     let Identified { cluster, tuning, node } = which.identify(config)?;
-    if i64::try_from(cluster.cluster).is_err() {
-        let why = "`cluster` is above 2^63 - 1, so no command can edit the file, and no lost node \
-            can be replaced: choose a smaller number before you create the stores";
-        if *if_new && !stores::is_initialised(&cluster, &node, &base(config)) {
-            return Err(why.to_string());
-        }
-        chainring::tell::complain(format_args!("warning: {why}"));
-    }
     let (node, base) = (&node, base(config));
     let dir = node.directory(&base);
     if directories::is_incomplete(&cluster, &dir) {

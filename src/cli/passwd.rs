@@ -2,7 +2,7 @@
 
 use crate::cli::common::file::{lock, open_to_all, read_text};
 use crate::cli::common::{Where, secret};
-use chainring::config::{self, Cluster, UserConfig};
+use chainring::config::{self, Cluster, Document, UserConfig};
 use chainring::resp::{May, PasswordHash};
 use chainring::tell;
 use clap::{Args, ValueEnum};
@@ -147,8 +147,8 @@ fn change(user: &mut UserConfig, args: &PasswdArgs) {
 /// Checks the user, and writes the patterns of `--channels` into its table in `text`.
 fn with_channels(text: String, user: &UserConfig, args: &PasswdArgs) -> Result<String, String> {
     user.user()?.with_channels(&args.channels)?;
-    let mut file = text.parse::<toml_edit::DocumentMut>().map_err(|error| error.to_string())?;
-    let tables = file["user"].as_array_of_tables_mut().into_iter().flat_map(|it| it.iter_mut());
+    let mut file = Document::parse(&text)?;
+    let tables = file.tables("user")?.iter_mut();
     for table in tables.filter(|table| table["name"].as_str() == Some(&user.name)) {
         if !args.channels.is_empty() {
             table["channels"] = toml_edit::value(toml_edit::Array::from_iter(&args.channels));

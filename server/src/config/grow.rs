@@ -1,6 +1,6 @@
 //! Adds nodes to the file of a running cluster, and forgets them.
 
-use super::{Cluster, ConfigError, GivenOut, NodeConfig, Protocol, UNRESOLVED};
+use super::{Cluster, ConfigError, Document, GivenOut, NodeConfig, Protocol, UNRESOLVED};
 use serde::Serialize;
 use stateright::actor::Id;
 use std::net::SocketAddr;
@@ -185,11 +185,8 @@ impl Cluster {
     /// When there is no such node, or the text is invalid.
     pub fn with_store(text: &str, id: u32, identity: &str) -> Result<String, String> {
         Self::parse(text).and_then(|cluster| cluster.node(id).map(|_| ())).map_err(said)?;
-        let mut file: toml_edit::DocumentMut = text.parse().map_err(said)?;
-        let tables = file.get_mut("node").and_then(toml_edit::Item::as_array_of_tables_mut);
-        let tables = tables.ok_or(
-            "the cluster file must list its nodes as [[node]] tables for this command to edit it",
-        )?;
+        let mut file = Document::parse(text)?;
+        let tables = file.tables("node")?;
         for table in tables.iter_mut().filter(|table| number(table) == Some(id.into())) {
             table.insert("store", toml_edit::value(identity));
         }
@@ -267,19 +264,15 @@ impl Cluster {
         }
         // Serializing these plain values to TOML cannot fail.
         let table = toml::to_string(&Tables { node: [node] }).unwrap_or_default();
-        let table = super::names::Names::of(text).in_node(table);
-        let text = format!("{}\n\n{table}", text.trim_end());
+        let text = super::document::append_node(text, table);
         Ok((Cluster::parse(&text)?, text))
     }
 }
 
 /// Takes nodes' tables out of the text of a cluster file. The result is not checked.
-pub(crate) fn without_nodes(text: &str, ids: &[u32]) -> Result<toml_edit::DocumentMut, String> {
-    let mut file: toml_edit::DocumentMut = text.parse().map_err(said)?;
-    let tables = file.get_mut("node").and_then(toml_edit::Item::as_array_of_tables_mut);
-    let tables = tables.ok_or(
-        "the cluster file must list its nodes as [[node]] tables for this command to edit it",
-    )?;
+pub(crate) fn without_nodes(text: &str, ids: &[u32]) -> Result<Document, String> {
+    let mut file = Document::parse(text)?;
+    let tables = file.tables("node")?;
     tables.retain(|table| ids.iter().all(|id| number(table) != Some((*id).into())));
     Ok(file)
 }

@@ -27,7 +27,7 @@ pub(super) fn explain(text: &str, at: usize, message: &str) -> String {
     if let Some(instead) = of_alias(message, &names) {
         return instead;
     }
-    let hint = match text.parse::<toml::Table>() {
+    let hint = match super::document::as_plain_toml(text).parse::<toml::Table>() {
         Ok(_) => of_meaning(line, message, &names),
         Err(_) => of_syntax(line, message),
     };

@@ -3,6 +3,7 @@
 //! Both names are read, by `#[serde(alias)]`. Files are written with the older ones, which every
 //! release can read. Error messages use the name that the file uses.
 
+use super::document::as_plain_toml;
 use toml::{Table, Value};
 
 /// A key with two names.
@@ -35,7 +36,7 @@ pub(super) struct Names(Table);
 impl Names {
     /// Collects the key names in `text`. Invalid TOML yields none.
     pub fn of(text: &str) -> Self {
-        Names(text.parse().unwrap_or_default())
+        Names(as_plain_toml(text).parse().unwrap_or_default())
     }
 
     /// The older name of a key if the file uses it, and otherwise the plain one.

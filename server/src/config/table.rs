@@ -1,6 +1,6 @@
 //! A `[[node]]` table as it is written: a [`NodeConfig`], and its [`Addresses`].
 
-use super::names::Names;
+use super::document::append_node;
 use super::{Cluster, ConfigError, NodeConfig, PerChain, first_chain, is_first_chain};
 use crate::address::Address;
 use serde::{Deserialize, Serialize};
@@ -89,7 +89,7 @@ impl NodeTable {
         }
         // Serializing these plain values to TOML cannot fail.
         let table = toml::to_string(&Tables { node: [self] }).unwrap_or_default();
-        format!("{}\n\n{}", text.trim_end(), Names::of(text).in_node(table))
+        append_node(text, table)
     }
 }
 

@@ -1,6 +1,6 @@
 //! What the cluster file says of users: the tables `[[user]]`.
 
-use super::{Cluster, NodeConfig, Tuning, UNRESOLVED};
+use super::{Cluster, Document, NodeConfig, Tuning, UNRESOLVED};
 use crate::resp::{May, PasswordHash, User};
 use crate::status::me;
 use ring::digest::{SHA256, digest};
@@ -159,15 +159,11 @@ impl Cluster {
     /// When the text is invalid.
     pub fn with_user(text: &str, user: &UserConfig) -> Result<String, String> {
         let said = |error: &dyn std::fmt::Display| error.to_string();
-        let mut file: toml_edit::DocumentMut = text.parse().map_err(|error| said(&error))?;
+        let mut file = Document::parse(text)?;
         let table: toml_edit::DocumentMut = user.to_text().parse().map_err(|error| said(&error))?;
         let new = table.get("user").and_then(|item| item.as_array_of_tables()?.get(0));
         let new = new.ok_or("the user cannot be written as a TOML table")?;
-        let users = file.entry("user").or_insert(toml_edit::array());
-        let users = users.as_array_of_tables_mut();
-        let users = users.ok_or(
-            "the cluster file must list its users as [[user]] tables for this command to edit it",
-        )?;
+        let users = file.tables("user")?;
         let is_same = |table: &toml_edit::Table| {
             table.get("name").and_then(toml_edit::Item::as_str) == Some(&user.name)
         };

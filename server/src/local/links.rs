@@ -8,7 +8,7 @@
 //! node, from the address by which *that* one knows the sender. So what is tried is the program
 //! as it is released, and no switch in it could be turned on by accident.
 
-use crate::config::Cluster;
+use crate::config::{Cluster, Document};
 use crate::local::network::{Network, Shaper, Traffic};
 use crate::local::ports::somewhere;
 use crate::mutex::lock;
@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
-use toml_edit::{DocumentMut, Item, value};
+use toml_edit::{Item, value};
 
 /// The links of a cluster: one each way between any two nodes. They end when this goes.
 pub struct Links {
@@ -138,12 +138,11 @@ impl Links {
     /// for an `mtu` that exceeds the simulated network's.
     #[doc(hidden)]
     pub fn rewrite(&self, node: u32, text: &str) -> Result<String, String> {
-        let mut file = text.parse::<DocumentMut>().map_err(|error| error.to_string())?;
+        let mut file = Document::parse(text)?;
         if self.network.is_some() && Cluster::parse(text).is_ok_and(|it| it.mtu > NODE_MTU.into()) {
             file["mtu"] = value(i64::from(NODE_MTU));
         }
-        let tables = file.get_mut("node").and_then(Item::as_array_of_tables_mut);
-        let tables = tables.ok_or("the cluster file must list its nodes as [[node]] tables")?;
+        let tables = file.tables("node")?;
         let links = self.lock();
         for table in tables.iter_mut() {
             let id = table.get("id").and_then(Item::as_integer);

@@ -36,10 +36,10 @@ impl Key {
 fn top(cluster: &Cluster) -> Table {
     let about = "These keys stand above the first table.";
     let keys = vec![
-        key("cluster", "integer", "required").rules(Must, Never).tried_with("2").means(
-            "Identifies the cluster, by a number below 2^63. Datagrams and stores of other \
-                 clusters are refused.",
-        ),
+        key("cluster", "integer", "required")
+            .rules(Must, Never)
+            .tried_with("2")
+            .means("Identifies the cluster. Datagrams and stores of other clusters are refused."),
         key("protocol", "string", "required")
             .rules(Must, Never)
             .tried_with("'ring'")

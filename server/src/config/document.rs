@@ -1,0 +1,163 @@
+//! A cluster file as a document that commands and nodes edit.
+//!
+//! Every file that a node reads must be editable, or its cluster could never replace a node.
+
+use super::grow::said;
+use std::borrow::Cow;
+use std::fmt::{self, Display, Formatter};
+use std::ops::{Deref, DerefMut, Range};
+use toml::de::{DeTable, DeValue};
+use toml_edit::{Array, ArrayOfTables, DocumentMut, Item, RawString};
+
+/// The text of a cluster file, with its comments and layout.
+#[derive(Debug)]
+pub struct Document {
+    document: DocumentMut,
+    /// The `cluster` number as it was written. It may not fit a TOML integer.
+    cluster: Option<String>,
+}
+
+impl Document {
+    /// # Errors
+    /// When the text is not TOML.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let cluster = cluster_number(text).map(|span| text[span].to_string());
+        Ok(Document { document: as_plain_toml(text).parse().map_err(said)?, cluster })
+    }
+
+    /// Returns the `[[name]]` tables. An inline array of them is rewritten in that form.
+    ///
+    /// # Errors
+    /// When the key has another value.
+    pub fn tables(&mut self, name: &str) -> Result<&mut ArrayOfTables, String> {
+        if let Some((key, Item::Value(value))) = self.document.get_key_value(name)
+            && let Some(tables) =
+                value.as_array().and_then(|it| expand(it, key.leaf_decor().prefix()))
+        {
+            self.document.remove(name);
+            self.document.insert(name, Item::ArrayOfTables(tables));
+        }
+        let tables = self.document.entry(name).or_insert(toml_edit::array());
+        let error = || format!("`{name}` in the cluster file must be a list of [[{name}]] tables");
+        tables.as_array_of_tables_mut().ok_or_else(error)
+    }
+}
+
+impl Deref for Document {
+    type Target = DocumentMut;
+    fn deref(&self) -> &DocumentMut {
+        &self.document
+    }
+}
+
+impl DerefMut for Document {
+    fn deref_mut(&mut self) -> &mut DocumentMut {
+        &mut self.document
+    }
+}
+
+impl Display for Document {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let mut text = self.document.to_string();
+        if let Some((number, span)) = self.cluster.as_ref().zip(cluster_number(&text)) {
+            text.replace_range(span, number);
+        }
+        f.write_str(&text)
+    }
+}
+
+/// Returns a cluster file with 0 as its `cluster` number. That has 64 bits without a sign, which
+/// an untyped TOML value cannot hold.
+pub(super) fn as_plain_toml(text: &str) -> Cow<'_, str> {
+    match cluster_number(text) {
+        Some(Range { start, end }) => format!("{}0{}", &text[..start], &text[end..]).into(),
+        None => text.into(),
+    }
+}
+
+/// Appends a `[[node]]` table to a cluster file. The result is not checked.
+pub(super) fn append_node(text: &str, table: String) -> String {
+    let inline = Document::parse(text).ok().filter(|it| it.get("node").is_some_and(Item::is_array));
+    let expanded = inline.and_then(|mut it| it.tables("node").is_ok().then(|| it.to_string()));
+    let text = expanded.as_deref().unwrap_or(text);
+    format!("{}\n\n{}", text.trim_end(), super::names::Names::of(text).in_node(table))
+}
+
+fn cluster_number(text: &str) -> Option<Range<usize>> {
+    let table = DeTable::parse(text).ok()?;
+    let value = table.get_ref().get("cluster")?;
+    matches!(value.get_ref(), DeValue::Integer(_)).then(|| value.span())
+}
+
+/// Converts an array of inline tables. The comments above and beside each stand above its header.
+fn expand(array: &Array, above: Option<&RawString>) -> Option<ArrayOfTables> {
+    fn text(raw: Option<&RawString>) -> &str {
+        raw.and_then(RawString::as_str).unwrap_or_default()
+    }
+    let mut around = vec![String::new(); array.len()];
+    for (at, value) in array.iter().enumerate() {
+        let (before, after) = (text(value.decor().prefix()), text(value.decor().suffix()));
+        let (beside_previous, before) = before.split_once('\n').unwrap_or_default();
+        around[at.saturating_sub(1)] += beside_previous;
+        around[at] += &format!("\n{before}\n{after}\n");
+    }
+    if let Some(last) = around.last_mut() {
+        last.extend([text(Some(array.trailing())), text(array.decor().suffix())]);
+        around[0].insert_str(0, text(above));
+    }
+    let table = |(value, around): (&toml_edit::Value, String)| {
+        let mut table = value.as_inline_table()?.clone().into_table();
+        let comments = around.lines().map(str::trim).filter(|line| !line.is_empty());
+        table.decor_mut().set_prefix(comments.fold("\n".to_string(), |all, it| all + it + "\n"));
+        Some(table)
+    };
+    array.iter().zip(around).map(table).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Cluster;
+
+    const FILE: &str = "\
+cluster = 0xffff_ffff_ffff_fffe # random
+# the nodes
+node = [
+  { id = 1, udp = '10.0.0.1:1', resp = '10.0.0.1:2', replica = 0, gateway = 1, listener = 2, coordinator = 3 }, # old
+  # rack 2
+  { id = 2, udp = '10.0.0.2:1', resp = '10.0.0.2:2', replica = 4, gateway = 5, listener = 6, coordinator = 7 }, # new
+]
+protocol = 'chain'
+
+[timeouts]
+deadline = 7000
+";
+
+    #[test]
+    fn a_file_keeps_its_meaning_and_comments_when_its_nodes_become_tables() {
+        let mut document = Document::parse(FILE).unwrap();
+        assert_eq!(document.to_string(), FILE);
+        assert_eq!(document.tables("node").unwrap().len(), 2);
+        let text = document.to_string();
+        assert_eq!(Cluster::parse(&text).unwrap(), Cluster::parse(FILE).unwrap());
+        assert!(text.starts_with("cluster = 0xffff_ffff_ffff_fffe # random\n"), "{text}");
+        assert!(text.contains("# the nodes\n# old\n[[node]]\nid = 1\n"), "{text}");
+        assert!(text.contains("# rack 2\n# new\n[[node]]\nid = 2\n"), "{text}");
+        assert!(document.tables("protocol").unwrap_err().contains("[[protocol]]"));
+    }
+
+    #[test]
+    fn a_node_is_appended_to_an_inline_array_and_forgotten_from_it() {
+        let third = "[[node]]\nid = 3\nudp = '10.0.0.3:1'\nresp = '10.0.0.3:2'\nreplica = 8\n\
+            gateway = 9\ndoor = 10\njoins = true\n";
+        let ids = |text: &str| {
+            let cluster = Cluster::parse(text).unwrap();
+            assert_eq!(cluster.cluster, u64::MAX - 1);
+            Vec::from_iter(cluster.nodes.iter().map(|node| node.id))
+        };
+        let text = append_node(FILE, third.to_string());
+        assert!(text.contains("listener = 10"), "{text}");
+        assert_eq!(ids(&text), [1, 2, 3]);
+        assert_eq!(ids(&Cluster::forget(FILE, 1).unwrap()), [2]);
+    }
+}
