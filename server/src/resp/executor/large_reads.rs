@@ -38,7 +38,13 @@ impl Executor {
             let answers;
             (answers, turn) = match read.await.map_err(JoinError::try_into_panic) {
                 Ok(done) => done,
-                Err(Ok(why)) if why.is::<TooOld>() => return Err(Failure::Unavailable),
+                Err(Ok(why)) if why.is::<TooOld>() => {
+                    warn!(
+                        "a long read got TRYAGAIN, because too much data was overwritten while it \
+                         ran: read less at once, or raise `memory` in [limits]"
+                    );
+                    return Err(Failure::Unavailable);
+                }
                 // If the store has failed, the replica must meet that too, and end the node.
                 Err(_) => return self.submit(request).await,
             };
