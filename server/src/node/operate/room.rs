@@ -43,8 +43,9 @@ pub(crate) async fn watch_disks<P: Operate>(node: Arc<Context<P>>) {
     let (mut is_full, mut announced) = (false, None);
     loop {
         ticks.tick().await;
-        is_full = is_nearly_full(node.room.bytes(), is_full);
-        node.activity.lacks_room.store(node.room.bytes() < FETCH_ROOM, Relaxed);
+        let room = node.room.bytes();
+        is_full = is_nearly_full(room, is_full);
+        node.activity.lacks_room.store(room < FETCH_ROOM, Relaxed);
         node.greet(is_full, &mut announced);
         node.update_full_disks(is_full);
     }
