@@ -183,6 +183,7 @@ pub(crate) fn encode_parts<T: Serialize>(
     let mut writer = Parts { shared, shortest, done: Vec::new(), last: Vec::new(), length: 0 };
     let result = bincode::serde::encode_into_writer(value, &mut writer, CONFIG);
     result.map_err(|error| CodecError::Encode(error.to_string()))?;
+    writer.last.shrink_to_fit();
     writer.done.push(writer.last.into());
     Ok(writer.done)
 }
@@ -976,5 +977,15 @@ mod tests {
             assert_eq!(borrow_variant(&bytes[..bytes.len() - 1], 1), None);
             assert_eq!(borrow_variant(&[&bytes[..], b"x"].concat(), 1), None);
         }
+    }
+
+    #[test]
+    fn parts_are_the_usual_encoding_and_share_only_the_very_same_strings() {
+        static TEXT: &str = "a string that the message shares";
+        let value = (7, TEXT, &TEXT[..9], TEXT.to_string(), TEXT);
+        let parts = encode_parts(&value, vec![TEXT.into(), "unused".into()]).unwrap();
+        assert_eq!(parts.concat(), encode(&value).unwrap());
+        assert_eq!(parts.iter().filter(|it| it.as_ptr() == TEXT.as_ptr()).count(), 2);
+        assert_eq!(encode_parts(&value, Vec::new()).unwrap(), [parts.concat()]);
     }
 }

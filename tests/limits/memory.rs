@@ -228,7 +228,7 @@ fn every_load_on_a_chain() {
 fn every_load_on_a_ring() {
     let mut cluster = start(Protocol::Ring, false);
     lower(&mut cluster, &[0, 1, 2]);
-    (100..140).for_each(|key| bears(&cluster, &[bitmaps(1, key)], &[0]));
+    (100..140).for_each(|key| _ = bears(&cluster, &[bitmaps(1, key)], &[0]));
     let lengths = answered("STRLEN", 1, &each(20, |it, at| it.strlen(100 + at)));
     bears_alone_and_at_once(&cluster, &[bitmaps(100, 0), lengths, bitmaps(20, 120)]);
 }

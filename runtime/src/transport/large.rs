@@ -12,10 +12,7 @@
 //!
 //! To a protocol all of this is loss, duplication and reordering.
 
-mod record;
 mod worker;
-
-pub(super) use record::LargeRecord;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -38,8 +35,9 @@ const JOBS: usize = 256;
 /// Maximum number of one outbox's messages in that queue. Each may hold its own copy of a value.
 const SENDS: usize = 12;
 
-/// The length from which a byte string of a message is shared. Shorter ones are copied.
-const SHARED_BYTES: usize = 1024;
+/// The length from which a byte string of a message is shared. Shorter ones are copied, because
+/// QUIC walks through the parts in flight for each packet.
+const SHARED_BYTES: usize = 16 << 10;
 
 /// Lets [`Bytes`] own a message's byte string.
 struct Owner<S>(S);
@@ -96,7 +94,7 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned + Send + 'static> Rec
         &mut self,
         transport: &Transport,
         purpose: fn(&Msg) -> Purpose,
-        strings: fn(&Msg, &mut dyn FnMut(&S)),
+        strings: impl Fn(&Msg, &mut dyn FnMut(&S)) + Send + 'static,
     ) -> Result<LargeMessages<Msg>, TransportError> {
         let strings = Box::new(move |msg: &Msg| {
             let mut long = Vec::new();

@@ -27,7 +27,7 @@ mod tls;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use hashbrown::HashMap;
 use quinn_proto::{DatagramEvent, Endpoint, Incoming};
 use stateright::actor::Id;
@@ -46,7 +46,6 @@ use super::TransportConfig;
 use super::book::AddressBook;
 use super::counters::add;
 use super::key::Key;
-use super::large::LargeRecord;
 use super::peer_errors::normalize;
 use super::stats::LinkStats;
 use super::wire::{Kind, Rejection};
@@ -186,7 +185,7 @@ impl Quic {
     }
 
     /// Queues the record of a large message. The caller bounds their memory.
-    pub fn submit_large(&mut self, to: SocketAddr, record: LargeRecord, now: Instant) {
+    pub fn submit_large(&mut self, to: SocketAddr, record: Vec<Bytes>, now: Instant) {
         if let Some(link) = self.link_to(to) {
             link.submit_large(record, now);
         }

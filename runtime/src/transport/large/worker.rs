@@ -13,11 +13,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stateright::actor::Id;
 
-use super::LargeRecord;
 use crate::driver::Routes;
 use crate::transport::PeerErrorKind;
 use crate::transport::counters::add;
-use crate::transport::quic::Route;
+use crate::transport::quic::{Route, records};
 use crate::transport::socket::SharedSocket;
 use crate::transport::transfers::{BUFFERED_BYTES, Event, INBOX_WEIGHT, Purpose, Transfers};
 use crate::transport::wire::{self, Fingerprint, Kind};
@@ -51,6 +50,18 @@ struct Kept<Msg> {
     transfer: Range<Instant>,
     /// Lives until QUIC has delivered or lost the record.
     record: Weak<()>,
+}
+
+/// A part of a record, which is in transit until all its parts are dropped.
+struct Part {
+    bytes: Bytes,
+    _in_transit: Arc<()>,
+}
+
+impl AsRef<[u8]> for Part {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
 }
 
 /// Lists the long byte strings of a message.
@@ -129,7 +140,8 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
         add(&counters.messages_sent, 1);
         add(&counters.large_sent, 1);
         let record = if is_quic {
-            send_record(shared, to, LargeRecord::new((src, dst), parts))
+            parts.insert(0, records::header_of((src, dst), bytes).into());
+            send_record(shared, to, parts)
         } else {
             let encoded = parts.remove(0).into(); // the only part, since nothing is shared
             let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
@@ -240,8 +252,10 @@ fn notify(shared: &SharedSocket, kind: Kind, name: Fingerprint, to: SocketAddr) 
     shared.notify(kind, &body, to);
 }
 
-fn send_record(shared: &SharedSocket, to: SocketAddr, record: LargeRecord) -> Weak<()> {
-    let in_transit = record.in_transit();
+fn send_record(shared: &SharedSocket, to: SocketAddr, parts: Vec<Bytes>) -> Weak<()> {
+    let in_transit = Arc::new(());
+    let part = |bytes| Bytes::from_owner(Part { bytes, _in_transit: Arc::clone(&in_transit) });
+    let record = parts.into_iter().map(part).collect();
     if let Some(mut quic) = shared.quic() {
         quic.submit_large(to, record, Instant::now());
         quic.flush(shared, Instant::now());
@@ -249,7 +263,7 @@ fn send_record(shared: &SharedSocket, to: SocketAddr, record: LargeRecord) -> We
             shared.wake_receiver();
         }
     }
-    in_transit
+    Arc::downgrade(&in_transit)
 }
 
 #[cfg(test)]

@@ -20,7 +20,6 @@ use super::records::Reader;
 use super::tls::{Credentials, Identity};
 use crate::transport::counters::add;
 use crate::transport::key::Key;
-use crate::transport::large::LargeRecord;
 use crate::transport::stats::{LinkStats, log_path_mtu};
 use crate::transport::transfers::{SHORT, is_slow};
 use crate::transport::wire::{Kind, LARGEST_DATAGRAM, Rejection};
@@ -249,11 +248,11 @@ impl Link {
         }
     }
 
-    pub fn submit_large(&mut self, record: LargeRecord, now: Instant) {
+    pub fn submit_large(&mut self, record: Vec<Bytes>, now: Instant) {
         if self.is_idle() {
             self.progress.1 = now;
         }
-        self.queues[Stream::Large as usize].push_large(record, now);
+        self.queues[Stream::Large as usize].push_shared(record, now);
         self.is_touched = true;
     }
 

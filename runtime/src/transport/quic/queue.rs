@@ -11,7 +11,6 @@ use hashbrown::hash_map::Entry;
 use quinn_proto::{Connection, Dir, StreamId};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::transport::large::LargeRecord;
 use crate::transport::transfers::{Purpose, SHORT};
 
 /// Maximum bytes that QUIC is given at once. Acknowledgements are noticed in these units.
@@ -73,10 +72,9 @@ pub struct Queue {
     /// The congestion window, beyond which hardly anything has left yet.
     window: u64,
     end: u64,
-    /// The bytes after `written`: first `pieces`, and then `tail` or `large`.
+    /// The bytes after `written`: first `pieces`, and then `tail`.
     pieces: VecDeque<Bytes>,
     tail: Vec<u8>,
-    large: VecDeque<LargeRecord>,
     /// The unacknowledged messages, oldest first.
     messages: VecDeque<Message>,
     /// The end of the latest of them with each hash.
@@ -133,12 +131,18 @@ impl Queue {
         true
     }
 
-    /// Appends a record to [`Stream::Large`], which carries nothing else.
-    pub fn push_large(&mut self, record: LargeRecord, now: Instant) {
-        let length = record.remaining();
+    /// Appends the parts of one record without copying them.
+    pub fn push_shared(&mut self, record: Vec<Bytes>, now: Instant) {
+        self.close_tail();
+        let length = record.iter().map(Bytes::len).sum();
         self.end += length as u64;
         self.messages.push_back(Message { length, since: now, end: self.end, hash: None });
-        self.large.push_back(record);
+        for mut part in record {
+            while !part.is_empty() {
+                let piece = Piece(part.split_to(PIECE.min(part.len())), Arc::clone(&self.acked));
+                self.pieces.push_back(Bytes::from_owner(piece));
+            }
+        }
     }
 
     /// Returns the oldest unacknowledged message.
@@ -189,7 +193,7 @@ impl Queue {
         let limit = self.acked.load(Relaxed) + 3 * self.window + PIECE as u64;
         while self.written < limit.min(self.end) {
             if self.pieces.is_empty() {
-                self.next_piece();
+                self.close_tail();
             }
             let piece = std::slice::from_mut(&mut self.pieces[0]);
             let Ok(written) = stream.write_chunks(piece) else { return };
@@ -198,15 +202,6 @@ impl Queue {
                 return;
             }
             self.pieces.pop_front();
-        }
-    }
-
-    fn next_piece(&mut self) {
-        let Some(record) = self.large.front_mut() else { return self.close_tail() };
-        let piece = Piece(record.take(PIECE), Arc::clone(&self.acked));
-        self.pieces.push_back(Bytes::from_owner(piece));
-        if record.remaining() == 0 {
-            self.large.pop_front();
         }
     }
 
