@@ -47,7 +47,7 @@ impl Cluster {
     /// views. `base` and `gap` are as for [`newcomer`](Self::newcomer).
     ///
     /// # Errors
-    /// When the result is invalid.
+    /// When the result is invalid, or the chain is shorter than `min-copies`.
     #[doc(hidden)]
     pub fn add_chain(
         text: &str,
@@ -58,6 +58,12 @@ impl Cluster {
         let (mut cluster, mut text) = (Self::parse(text).map_err(said)?, text.to_string());
         if cluster.protocol == Protocol::Ring {
             return Err("a ring has no chains: `chainring join` adds a node to it".to_string());
+        }
+        if let Some(copies) = cluster.min_copies.filter(|it| *it as usize > addresses.len()) {
+            return Err(format!(
+                "the cluster file has min-copies = {copies}, so a shorter chain would take no \
+                 writes: give it at least {copies} nodes"
+            ));
         }
         let chain = cluster.chains().count() as u32 + 1;
         for (place, addresses) in addresses.into_iter().enumerate() {
@@ -125,6 +131,22 @@ mod tests {
         assert!(Cluster::remove_chain(&text, 1).unwrap_err().contains("was created with"));
         let last = Cluster::parse(&Cluster::remove_chain(&text, 2).unwrap()).unwrap();
         assert_eq!((after.changes(&last).unwrap().forgotten.len(), last.nodes), (3, before.nodes));
+    }
+
+    #[test]
+    fn a_chain_that_is_shorter_than_min_copies_is_refused() {
+        let add = |copies: u32| {
+            let [udp, resp] = ["127.0.0.1:1", "127.0.0.1:2"].map(|it| it.parse().unwrap());
+            let text = format!("min-copies = {copies}\n{ONE}[highest-ids]\nnode = 2\nactor = 9\n");
+            Cluster::add_chain(
+                &text,
+                vec![Addresses::new(udp, resp)],
+                1,
+                (Path::new("/nowhere"), 5),
+            )
+        };
+        assert!(add(1).is_ok());
+        assert!(add(2).unwrap_err().contains("give it at least 2 nodes"));
     }
 
     #[test]
