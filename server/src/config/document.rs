@@ -1,13 +1,14 @@
 //! A cluster file as a document that commands and nodes edit.
 //!
-//! Every file that a node reads must be editable, or its cluster could never replace a node.
+//! A cluster whose file cannot be edited can never replace a node. So this also takes inline
+//! arrays of tables, and a `cluster` number that is too large for TOML.
 
 use super::grow::said;
 use std::borrow::Cow;
 use std::fmt::{self, Display, Formatter};
 use std::ops::{Deref, DerefMut, Range};
 use toml::de::{DeTable, DeValue};
-use toml_edit::{Array, ArrayOfTables, DocumentMut, Item, RawString};
+use toml_edit::{Array, ArrayOfTables, DocumentMut, Item, RawString, Value};
 
 /// The text of a cluster file, with its comments and layout.
 #[derive(Debug)]
@@ -30,10 +31,11 @@ impl Document {
     /// # Errors
     /// When the key has another value.
     pub fn tables(&mut self, name: &str) -> Result<&mut ArrayOfTables, String> {
-        if let Some((key, Item::Value(value))) = self.document.get_key_value(name)
-            && let Some(tables) =
-                value.as_array().and_then(|it| expand(it, key.leaf_decor().prefix()))
+        if let Some((key, Item::Value(Value::Array(array)))) = self.document.get_key_value(name)
+            && let Some((tables, comments)) = expand(array, text(key.leaf_decor().prefix()))
         {
+            let end = format!("{}{comments}", text(Some(self.document.trailing())));
+            self.document.set_trailing(end);
             self.document.remove(name);
             self.document.insert(name, Item::ArrayOfTables(tables));
         }
@@ -89,29 +91,39 @@ fn cluster_number(text: &str) -> Option<Range<usize>> {
     matches!(value.get_ref(), DeValue::Integer(_)).then(|| value.span())
 }
 
-/// Converts an array of inline tables. The comments above and beside each stand above its header.
-fn expand(array: &Array, above: Option<&RawString>) -> Option<ArrayOfTables> {
-    fn text(raw: Option<&RawString>) -> &str {
-        raw.and_then(RawString::as_str).unwrap_or_default()
-    }
-    let mut around = vec![String::new(); array.len()];
+/// Converts an array of inline tables, and puts the comments of each above its header. Also returns
+/// the comments that belong to no table.
+fn expand(array: &Array, above: &str) -> Option<(ArrayOfTables, String)> {
+    let mut around = vec![String::new(); array.len().max(1)];
+    around[0] += above;
     for (at, value) in array.iter().enumerate() {
         let (before, after) = (text(value.decor().prefix()), text(value.decor().suffix()));
         let (beside_previous, before) = before.split_once('\n').unwrap_or_default();
         around[at.saturating_sub(1)] += beside_previous;
-        around[at] += &format!("\n{before}\n{after}\n");
+        around[at].extend(["\n", before]);
+        let table = value.as_inline_table()?;
+        for (keys, value) in table.get_values() {
+            around[at].extend(keys.iter().map(|key| text(key.leaf_decor().prefix())));
+            around[at] += text(value.decor().suffix());
+        }
+        around[at].extend([text(Some(table.preamble())), after]);
     }
-    if let Some(last) = around.last_mut() {
-        last.extend([text(Some(array.trailing())), text(array.decor().suffix())]);
-        around[0].insert_str(0, text(above));
-    }
-    let table = |(value, around): (&toml_edit::Value, String)| {
+    around.last_mut()?.extend([text(Some(array.trailing())), text(array.decor().suffix())]);
+    let mut comments = around.iter().map(|text| {
+        let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+        lines.fold("\n".to_string(), |all, line| all + line + "\n")
+    });
+    let mut tables = ArrayOfTables::new();
+    for (value, comments) in array.iter().zip(&mut comments) {
         let mut table = value.as_inline_table()?.clone().into_table();
-        let comments = around.lines().map(str::trim).filter(|line| !line.is_empty());
-        table.decor_mut().set_prefix(comments.fold("\n".to_string(), |all, it| all + it + "\n"));
-        Some(table)
-    };
-    array.iter().zip(around).map(table).collect()
+        table.decor_mut().set_prefix(comments);
+        tables.push(table);
+    }
+    Some((tables, comments.collect()))
+}
+
+fn text(raw: Option<&RawString>) -> &str {
+    raw.and_then(RawString::as_str).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -144,6 +156,15 @@ deadline = 7000
         assert!(text.contains("# the nodes\n# old\n[[node]]\nid = 1\n"), "{text}");
         assert!(text.contains("# rack 2\n# new\n[[node]]\nid = 2\n"), "{text}");
         assert!(document.tables("protocol").unwrap_err().contains("[[protocol]]"));
+    }
+
+    #[test]
+    fn comments_in_an_empty_array_and_inside_a_table_stay() {
+        for text in ["#1\nuser = [ #2\n#3\n] #4\n", "user = [{ #1\na = 1, #2\n#3\nb = 2 #4\n}]\n"] {
+            let mut document = Document::parse(text).unwrap();
+            document.tables("user").unwrap();
+            assert!(document.to_string().contains("#1\n#2\n#3\n#4\n"), "{document}");
+        }
     }
 
     #[test]
