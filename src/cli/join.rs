@@ -46,8 +46,9 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
         belong(&args.cluster.read()?, id, "JOIN")?;
         say!(
             "node {id} will be a member. If it has not left yet, it stays; otherwise it \
-             fetches its data again, and `{} status` shows the progress.",
-            crate::cli::me()
+             fetches its data again, and `{} status --config {}` shows the progress.",
+            crate::cli::me(),
+            args.cluster.file().display()
         );
         return Ok(ExitCode::SUCCESS);
     }
@@ -72,10 +73,15 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
     };
     say!("node {} is in {}, to join {}", node.id, file.display(), cluster.name_of(node.chain));
     say!("{}", spread(told));
-    say!("Start it: {} node --config {} --id {}", crate::cli::me(), file.display(), node.id);
     if args.zone.is_some() && cluster.protocol == Protocol::Ring {
         say!("First restart the coordinators, one at a time, so that they learn its zone.");
     }
-    say!("To undo this: {} forget {} --config {}", crate::cli::me(), node.id, file.display());
+    say!("Start it: {} node --config {} --id {}", crate::cli::me(), file.display(), node.id);
+    say!(
+        "To undo this before you start it: {} forget {} --config {}",
+        crate::cli::me(),
+        node.id,
+        file.display()
+    );
     Ok(ExitCode::SUCCESS)
 }

@@ -57,6 +57,10 @@ pub fn compact(args: &CompactArgs) -> Result<ExitCode, String> {
         say!("The store in {dir} has shrunk from {before} to {after}.");
     } else {
         say!("The store in {dir} has no space to give back, and stays at {before}.");
+        say!(
+            "If you have just deleted keys, let the node run for five minutes and try again. If \
+             its disk is nearly full, free other space there."
+        );
     }
     say!("Start the node, and wait until `status` says HEALTHY before you stop another one.");
     Ok(ExitCode::SUCCESS)

@@ -127,14 +127,19 @@ fn all(report: &Report) -> Result<Vec<Lost>, String> {
         }
     }
     if found.is_empty() {
-        let is_silent = |chain: &&Chain| !chain.coordinators.iter().any(|it| it.reachable);
-        let has_coordinators = |chain: &&Chain| !chain.coordinators.is_empty();
-        if let Some(chain) = report.chains.iter().filter(has_coordinators).find(is_silent) {
-            let (chain, advice) = (chain.chain, if_they_are_lost());
-            return Err(format!(
-                "nothing was removed: no coordinator of chain {chain} answers, and a majority must. \
-                 {advice}"
-            ));
+        for Chain { chain, coordinators, .. } in &report.chains {
+            let answering = coordinators.iter().filter(|it| it.reachable).count();
+            if !coordinators.is_empty() && answering <= coordinators.len() / 2 {
+                let who = if answering == 0 {
+                    "no coordinator"
+                } else {
+                    "only a minority of the coordinators"
+                };
+                return Err(format!(
+                    "nothing was removed: {who} of chain {chain} answers, and a majority must. {}",
+                    if_they_are_lost()
+                ));
+            }
         }
         return Err(
             "nothing to remove: every member answers, or is heard by a coordinator".to_string()
@@ -240,7 +245,9 @@ mod tests {
                 && one(&gone, 3).is_err_and(|why| why.contains("not a member of any chain"))
         );
         assert!(one(&gone, 1).is_err_and(|why| why.contains("answers")));
-        let heard = report(nodes(true), decide(&[]));
+        let mut heard = report(nodes(true), decide(&[]));
+        assert!(all(&heard).is_err_and(|why| why.contains("only a minority")));
+        heard.chains[0].coordinators.push(coordinator(4, true, &[]));
         assert!(all(&heard).is_err_and(|why| why.contains("heard by a coordinator")));
         assert_eq!((unsuspected(&heard), unsuspected(&gone)), (vec![2], vec![]));
         let nobody = report(nodes(false), decide(&[1, 2]));

@@ -134,7 +134,7 @@ impl Report {
 fn stalled(committed: u64, otherwise: &Verdict) -> Verdict {
     let why = format!(
         "writes are stalled: nothing has been committed after index {committed} for {} s. Check \
-         the members' disks, and whether the network drops long datagrams (`mtu`); {}",
+         the members' disks, and the network between them; {}",
         SETTLES.as_secs(),
         otherwise.why
     );
@@ -146,7 +146,7 @@ impl Links {
     fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         if !self.differences.is_empty() {
-            notes.push("the nodes' cluster files differ".to_string());
+            notes.push("the nodes' cluster files or keys differ".to_string());
         }
         let others = self.of_other_versions();
         if !others.is_empty() {

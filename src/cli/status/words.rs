@@ -79,8 +79,8 @@ impl Chain {
         if wrong >= 3 {
             writeln!(
                 f,
-                "  live members were suspected {wrong} times: `suspect` in [timeouts] is too \
-                 short for these machines"
+                "  live members were suspected {wrong} times: if that grows, check disks and \
+                 links, or raise `suspect` in [timeouts]"
             )?;
         }
         Ok(())
@@ -317,7 +317,7 @@ chain 1, epoch 7: 2 members
   removed  node 2    unreachable: it does not answer
   outside  node 5    serves 127.0.0.1:8005, committed 40, 0 keys, wants to join, not heard by node 1 (check that node's cluster file, and the network), knows epoch 1
   coordinators: node 1 (suspects node 3) (deciding)
-  live members were suspected 4 times: `suspect` in [timeouts] is too short for these machines
+  live members were suspected 4 times: if that grows, check disks and links, or raise `suspect` in [timeouts]
 ";
         assert_eq!(said.trim_end(), expected.trim_end());
 
