@@ -5,7 +5,6 @@
 //! with the empty key or in an [`Outcome::Value`]. Only this module and `wire` know that. All other
 //! code uses [`Op::batch`], [`Op::effects`] and [`Outcome::replies`].
 
-use super::slice::Slice;
 use super::{Content, ContentRef, Key, MAX_KEY_BYTES, Op, Outcome, Value};
 use crate::encoding::prints_decoded;
 use serde::{Deserialize, Serialize};
@@ -91,6 +90,20 @@ pub(super) struct Annotated {
     /// compatible with earlier releases.
     #[serde(skip)]
     pub time: Option<i64>,
+}
+
+/// A range of a value: see [`Value::slice`].
+#[derive(Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+pub(super) struct Slice {
+    pub whole: Value,
+    pub start: usize,
+    pub end: usize,
+}
+
+impl Slice {
+    pub fn bytes(&self) -> &[u8] {
+        &self.whole[self.start..self.end]
+    }
 }
 
 impl Batch {

@@ -3,21 +3,8 @@
 //! A slice compares, hashes and serializes like a copy of its bytes.
 
 use super::Value;
-use super::batch::Payload;
+use super::batch::{Payload, Slice};
 use std::ops::Range;
-
-#[derive(Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub(super) struct Slice {
-    whole: Value,
-    start: usize,
-    end: usize,
-}
-
-impl Slice {
-    pub fn bytes(&self) -> &[u8] {
-        &self.whole[self.start..self.end]
-    }
-}
 
 impl Value {
     /// Returns a part of the bytes without a copy. It keeps the whole value in memory. The range
@@ -38,7 +25,7 @@ mod tests {
     fn a_slice_differs_from_a_copy_only_in_its_address() {
         let (whole, copy) = (Value::from("abcde"), Value::from("bc"));
         let slice = whole.slice(1..3);
-        assert!(std::ptr::eq(&raw const slice[..], &raw const whole[1..3]));
+        assert_eq!(slice.as_ptr_range(), whole[1..3].as_ptr_range());
         assert_eq!(slice, copy);
         assert_ne!(slice, whole.slice(1..4));
         assert!(Value::from("bb") < slice && slice < Value::from("bd"));
