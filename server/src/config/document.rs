@@ -3,7 +3,6 @@
 //! A cluster whose file cannot be edited can never replace a node. So this also takes inline
 //! arrays of tables, and a `cluster` number that is too large for TOML.
 
-use super::grow::said;
 use std::borrow::Cow;
 use std::fmt::{self, Display, Formatter};
 use std::ops::{Deref, DerefMut, Range};
@@ -23,7 +22,8 @@ impl Document {
     /// When the text is not TOML.
     pub fn parse(text: &str) -> Result<Self, String> {
         let cluster = cluster_number(text).map(|span| text[span].to_string());
-        Ok(Document { document: as_plain_toml(text).parse().map_err(said)?, cluster })
+        let document = as_plain_toml(text).parse::<DocumentMut>();
+        Ok(Document { document: document.map_err(|error| error.to_string())?, cluster })
     }
 
     /// Returns the `[[name]]` tables. An inline array of them is rewritten in that form.
@@ -78,11 +78,11 @@ pub(super) fn as_plain_toml(text: &str) -> Cow<'_, str> {
 }
 
 /// Appends a `[[node]]` table to a cluster file. The result is not checked.
-pub(super) fn append_node(text: &str, table: String) -> String {
+pub(super) fn append_node(text: &str, table: &str) -> String {
     let inline = Document::parse(text).ok().filter(|it| it.get("node").is_some_and(Item::is_array));
     let expanded = inline.and_then(|mut it| it.tables("node").is_ok().then(|| it.to_string()));
     let text = expanded.as_deref().unwrap_or(text);
-    format!("{}\n\n{}", text.trim_end(), super::names::Names::of(text).in_node(table))
+    format!("{}\n\n{table}", text.trim_end())
 }
 
 fn cluster_number(text: &str) -> Option<Range<usize>> {
@@ -130,6 +130,7 @@ fn text(raw: Option<&RawString>) -> &str {
 mod tests {
     use super::*;
     use crate::config::Cluster;
+    use crate::config::names::Names;
 
     const FILE: &str = "\
 cluster = 0xffff_ffff_ffff_fffe # random
@@ -137,7 +138,7 @@ cluster = 0xffff_ffff_ffff_fffe # random
 node = [
   { id = 1, udp = '10.0.0.1:1', resp = '10.0.0.1:2', replica = 0, gateway = 1, listener = 2, coordinator = 3 }, # old
   # rack 2
-  { id = 2, udp = '10.0.0.2:1', resp = '10.0.0.2:2', replica = 4, gateway = 5, listener = 6, coordinator = 7 }, # new
+  { id = 2, udp = '10.0.0.2:1', resp = '10.0.0.2:2', replica = 4, gateway = 5, listener = 6 }, # new
 ]
 protocol = 'chain'
 
@@ -176,9 +177,9 @@ deadline = 7000
             assert_eq!(cluster.cluster, u64::MAX - 1);
             Vec::from_iter(cluster.nodes.iter().map(|node| node.id))
         };
-        let text = append_node(FILE, third.to_string());
+        let text = append_node(FILE, &Names::of(FILE).in_node(third.to_string()));
         assert!(text.contains("listener = 10"), "{text}");
         assert_eq!(ids(&text), [1, 2, 3]);
-        assert_eq!(ids(&Cluster::forget(FILE, 1).unwrap()), [2]);
+        assert_eq!(ids(&Cluster::forget(FILE, 2).unwrap()), [1]);
     }
 }

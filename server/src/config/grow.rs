@@ -264,7 +264,8 @@ impl Cluster {
         }
         // Serializing these plain values to TOML cannot fail.
         let table = toml::to_string(&Tables { node: [node] }).unwrap_or_default();
-        let text = super::document::append_node(text, table);
+        let table = super::names::Names::of(text).in_node(table);
+        let text = super::document::append_node(text, &table);
         Ok((Cluster::parse(&text)?, text))
     }
 }

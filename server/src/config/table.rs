@@ -1,6 +1,7 @@
 //! A `[[node]]` table as it is written: a [`NodeConfig`], and its [`Addresses`].
 
 use super::document::append_node;
+use super::names::Names;
 use super::{Cluster, ConfigError, NodeConfig, PerChain, first_chain, is_first_chain};
 use crate::address::Address;
 use serde::{Deserialize, Serialize};
@@ -89,7 +90,7 @@ impl NodeTable {
         }
         // Serializing these plain values to TOML cannot fail.
         let table = toml::to_string(&Tables { node: [self] }).unwrap_or_default();
-        append_node(text, table)
+        append_node(text, &Names::of(text).in_node(table))
     }
 }
 
