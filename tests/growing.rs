@@ -4,8 +4,10 @@ mod cluster_mode;
 
 use crate::any_node::{ask, subscriber, with_long_deadline};
 use crate::batches::client::Client;
-use crate::harness::{Cluster, Protocol, Stop, answer, eventually, run, start_cluster};
-use chainring_commands::move_state::{ChainsStatus, Role};
+use crate::harness::{
+    Cluster, Protocol, Stop, answer, chainring, eventually, run, start, start_cluster,
+};
+use chainring_commands::move_state::ChainsStatus;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -52,11 +54,24 @@ impl Cluster {
         serde_json::from_str(&ask(self, 0, "CHAINRING CHAINS")).unwrap()
     }
 
-    fn until_sending(&self) {
-        eventually("the move has begun", || {
-            let sends = |role: &Role| matches!(role, Role::Sending(_));
-            self.chains().chains.iter().flatten().any(|it| sends(&it.ownership.role))
+    /// Orders a move with these arguments of `CHAINRING MOVE`, and waits until it has begun.
+    fn begin_move(&self, arguments: &str) {
+        let mut before = None;
+        eventually("the last move is over", || {
+            let first = self.chains().chains.remove(0);
+            before = first.filter(|it| it.orders.open.is_none()).map(|it| it.orders.last);
+            before.is_some()
         });
+        eventually("the move is ordered", || {
+            !ask(self, 0, &format!("CHAINRING MOVE {arguments}")).starts_with("-UNKNOWN")
+        });
+        eventually("the move has begun", || {
+            self.chains().chains.iter().flatten().any(|it| Some(it.ownership.last) > before)
+        });
+    }
+
+    fn cancel_move(&self, node: usize) {
+        eventually("it is cancelled", || !ask(self, node, "CHAINRING CANCELMOVE").starts_with('-'));
     }
 }
 
@@ -92,8 +107,7 @@ fn keys_go_to_a_new_chain_and_back_while_a_client_counts_and_heads_are_killed() 
             eventually("it counts", || counter.is_finished() || counted.load(Relaxed) > before + 2);
         };
         goes_on();
-        ask(&cluster, 2, "CHAINRING MOVE 1 2 -1 a: 0 16383 SAFE 1000");
-        cluster.until_sending();
+        cluster.begin_move("1 2 -1 a: 0 16383 SAFE 1000");
         [0, 3].into_iter().for_each(|head| cluster.kill(head));
         goes_on();
         [0, 3].into_iter().for_each(|head| cluster.restart(head));
@@ -132,6 +146,7 @@ fn a_move_that_would_split_a_script_is_refused_and_another_is_cancelled() {
     std::thread::scope(|scope| {
         let moving = scope.spawn(|| cluster.operate("chains move --to 2 --prefix a: --watch 600"));
         eventually("all is copied", || {
+            assert!(!moving.is_finished(), "the move has ended");
             cluster.operate("chains").unwrap().contains("10 keys copied")
         });
         assert_eq!(ask(&cluster, 1, "DBSIZE; KEYS a:5"), "10; [a:5]");
@@ -142,6 +157,47 @@ fn a_move_that_would_split_a_script_is_refused_and_another_is_cancelled() {
     });
     assert_eq!(cluster.sizes(), [10, 0]);
     assert!(cluster.operate("chains remove 1").unwrap_err().contains("chain"));
+}
+
+#[test]
+fn a_move_right_after_a_cancelled_one_has_its_own_outcome() {
+    let cluster = grown(1);
+    // The order of the cancelled move stays open only briefly, so try several times.
+    for (cancelled, next) in [("a", "a"), ("b", "b"), ("c", "c"), ("z", "d"), ("z", "e")] {
+        fill(&cluster, next, 1);
+        cluster.begin_move(&format!("1 2 -1 {cancelled} 0 16383 SAFE 600000"));
+        cluster.cancel_move(0);
+        let said = cluster.operate(&format!("chains move --to 2 --prefix {next} --watch 1"));
+        assert!(said.unwrap().contains("about 1 key."));
+    }
+    assert_eq!(cluster.sizes(), [0, 5]);
+}
+
+#[test]
+fn a_move_waits_for_the_first_chain_and_then_has_its_own_outcome() {
+    let mut cluster = grown(1);
+    fill(&cluster, "a:", 1);
+    cluster.move_keys(2, "--prefix a:");
+    cluster.begin_move("2 1 -1 a: 0 16383 SAFE 600000");
+    cluster.kill(0);
+    cluster.cancel_move(1);
+    let log = cluster.dir.path().join("log-move");
+    let line = "chains move --to 1 --prefix a: --watch 1 --config".split(' ');
+    let mut moving = start(chainring().args(line).arg(cluster.file()), &log);
+    eventually("it waits", || {
+        std::fs::read_to_string(&log).unwrap().contains("Waiting for chain 1")
+    });
+    cluster.restart(0);
+    assert!(moving.0.wait().unwrap().success());
+    assert_eq!(cluster.sizes(), [1, 0]);
+}
+
+#[test]
+fn a_check_does_not_take_the_outcome_of_a_shorter_one() {
+    let cluster = grown(1);
+    cluster.begin_move("1 2 -1 a: 0 16383 CHECK 120000");
+    let said = cluster.operate("chains move --to 2 --prefix a: --check --watch 600").unwrap_err();
+    assert!(said.contains("another move is running"), "{said}");
 }
 
 #[test]

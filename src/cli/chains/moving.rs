@@ -1,7 +1,7 @@
 //! `chainring chains move` and `cancel`.
 
 use crate::cli::common::chains::{self, Refusal, command};
-use crate::cli::common::moves::{Move, settle};
+use crate::cli::common::moves::{Move, running, settle, status_of_order};
 use crate::cli::common::plural::count;
 use crate::cli::common::{Where, arguments};
 use chainring::config::Cluster;
@@ -75,9 +75,9 @@ pub fn run(args: &MoveArgs) -> Result<(), String> {
     let (cluster, target) = (args.cluster.read()?, args.to - 1);
     let watch = Duration::from_secs(args.watch.unwrap_or(usual).min(86_400).into());
     check_gateways(&cluster, args.to)?;
-    let (_, status) = chains::status(&cluster).map_err(Refusal::why)?;
-    let mut open = status.chains.iter().flatten().filter_map(|it| it.orders.open.as_ref());
-    if let Some(plan) = open.find(|plan| (&plan.keys, plan.target) != (&keys, target)) {
+    let (_, status) = status_of_order(&cluster)?;
+    if let Some(plan) = running(&status).filter(|plan| (&plan.keys, plan.target) != (&keys, target))
+    {
         return Err(format!(
             "another move is running, of {} to chain {}: wait for it, or run `chainring chains \
              cancel`",

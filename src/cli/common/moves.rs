@@ -4,7 +4,7 @@
 use super::chains::{self, Refusal, command};
 use super::plural::count;
 use bytesize::ByteSize;
-use chainring::config::Cluster;
+use chainring::config::{Cluster, NodeConfig};
 use chainring::status::me;
 use chainring_commands::move_state::{
     ChainsStatus, Mode, Outcome, Plan, Progress, Role, Split, Status,
@@ -40,7 +40,7 @@ impl Move {
         let number = self.order(cluster)?;
         let mut shown = Instant::now();
         let ended = wait(cluster, |status| {
-            let source = status.chains.get(self.source as usize)?.as_ref()?;
+            let source = of_chain(status, self.source)?;
             if shown.elapsed() > PROGRESS {
                 shown = Instant::now();
                 progress(status).iter().for_each(|line| show!("{line}\n"));
@@ -54,9 +54,11 @@ impl Move {
         Ok(ended.progress)
     }
 
+    /// Says whether a plan does all that this move would do.
     fn is(&self, plan: &Plan) -> bool {
         (&plan.keys, plan.source, plan.target, plan.mode)
             == (&self.keys, self.source, self.target, self.mode)
+            && Duration::from_millis(plan.watch_ms.into()) >= self.watch
     }
 
     /// Returns the number of the move.
@@ -74,27 +76,25 @@ impl Move {
             .arg(db.map_or(-1, i32::from))
             .arg(&prefix[..]);
         order.arg(slots.0).arg(slots.1).arg(mode).arg(self.watch.as_millis() as u64);
-        let (mut began, mut is_sent) = (Instant::now(), false);
+        let (mut began, mut is_sent, mut earlier) = (Instant::now(), false, None);
         loop {
-            let (node, status) = chains::status(cluster).map_err(Refusal::why)?;
-            let all = || status.chains.iter().flatten();
-            let open = all().find_map(|it| it.orders.open.as_ref());
-            if let Some(plan) = open.filter(|plan| self.is(plan)) {
+            let (node, status) = status_of_order(cluster)?;
+            let open = ordered(&status);
+            let ended = open.filter(|plan| has_ended(&status, plan));
+            // A move that had ended at the first look counts only if it has moved the keys.
+            let in_vain = ended.filter(|plan| plan.after != status.map).map(Plan::number);
+            let earlier = *earlier.get_or_insert(in_vain);
+            if let Some(plan) = open.filter(|it| self.is(it) && Some(it.number()) != earlier) {
                 return Ok(plan.number());
             }
-            let has_ended = |plan: &Plan| {
-                all().any(|it| {
-                    it.ownership.chain == plan.source && it.ownership.has_left(plan.number())
-                })
-            };
-            if all().any(|it| matches!(it.ownership.role, Role::Erasing(_))) {
+            let mut chains = status.chains.iter().flatten();
+            if chains.any(|it| matches!(it.ownership.role, Role::Erasing(_))) {
                 began = Instant::now();
             }
             match chains::ask(cluster, node, &order) {
                 Ok(number) => return Ok(number),
                 Err(refusal) if began.elapsed() > PATIENCE => return Err(refusal.why()),
-                Err(Refusal::Error(code, _))
-                    if code == "BUSY" && (is_sent || open.is_some_and(has_ended)) => {}
+                Err(Refusal::Error(code, _)) if code == "BUSY" && (is_sent || ended.is_some()) => {}
                 Err(Refusal::Error(code, _)) if code == "TRYAGAIN" => {}
                 Err(Refusal::Error(code, _)) if code == "UNKNOWN" => is_sent = true,
                 Err(Refusal::Silent(_)) => is_sent = true,
@@ -139,6 +139,48 @@ impl Move {
         };
         Err(format!("the keys stay in chain {source}: {why}"))
     }
+}
+
+/// Works like [`chains::status`], but waits for the chains that know whether a move is running: the
+/// first, which keeps the order, and that move's source.
+///
+/// # Errors
+/// When no node answers, or one of those chains stays silent.
+pub fn status_of_order(cluster: &Cluster) -> Result<(&NodeConfig, ChainsStatus), String> {
+    let (began, mut shown) = (Instant::now(), None);
+    loop {
+        let (node, status) = chains::status(cluster).map_err(Refusal::why)?;
+        let needed = ordered(&status).map_or(0, |plan| plan.source);
+        if !status.can_move || of_chain(&status, needed).is_some() {
+            return Ok((node, status));
+        }
+        let chain = needed + 1;
+        if began.elapsed() > PATIENCE {
+            return Err(format!("chain {chain} does not answer: see `{} status`", me()));
+        }
+        if shown.replace(chain) != Some(chain) {
+            show!("Waiting for chain {chain}, which does not answer.\n");
+        }
+        std::thread::sleep(POLL);
+    }
+}
+
+fn of_chain(status: &ChainsStatus, chain: u32) -> Option<&Status> {
+    status.chains.get(chain as usize)?.as_ref()
+}
+
+/// Returns the move whose order is open. It stays open for a while after the move has ended.
+fn ordered(status: &ChainsStatus) -> Option<&Plan> {
+    of_chain(status, 0)?.orders.open.as_ref()
+}
+
+fn has_ended(status: &ChainsStatus, plan: &Plan) -> bool {
+    of_chain(status, plan.source).is_some_and(|it| it.ownership.has_left(plan.number()))
+}
+
+/// Returns the move that is ordered, unless it is known to have ended.
+pub fn running(status: &ChainsStatus) -> Option<&Plan> {
+    ordered(status).filter(|plan| !has_ended(status, plan))
 }
 
 /// Asks the nodes until `look` finds something.
@@ -195,7 +237,6 @@ pub fn settle(cluster: &Cluster) -> Result<(), String> {
 
 /// Describes what the chains are doing about a move, in a line for each.
 pub fn progress(status: &ChainsStatus) -> Vec<String> {
-    let of = |chain: u32| status.chains.get(chain as usize)?.as_ref();
     let line = |Status { ownership, progress, .. }: &Status| {
         let (chain, keys) =
             (ownership.chain + 1, |it: &Progress| count(it.foreign_keys(), "key", "keys"));
@@ -206,7 +247,8 @@ pub fn progress(status: &ChainsStatus) -> Vec<String> {
                 count(progress.splits, "command", "commands")
             ),
             Role::Sending(plan) => {
-                let target = of(plan.target).filter(|it| it.ownership.is_in(plan.number()));
+                let target =
+                    of_chain(status, plan.target).filter(|it| it.ownership.is_in(plan.number()));
                 let copied = target.map_or_else(Progress::default, |it| it.progress.clone());
                 format!(
                     "Moving {} from chain {chain} to chain {}: {} found{}, {} copied ({}), {} of \
