@@ -3,7 +3,6 @@
 use super::memory::{Client, Memory, Path, TIMEOUT, TestServer, eventually, frame};
 use chainring::resp::Limits;
 use chainring_commands::Rows;
-use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -43,12 +42,6 @@ fn mget(values: usize) -> Vec<u8> {
 async fn ping(client: &mut Client) {
     client.send(b"PING\r\n").await;
     client.expect(b"+PONG\r\n").await;
-}
-
-/// How long this thread has computed: server and clients share it.
-fn computed() -> Duration {
-    let time = clock_gettime(ClockId::ThreadCPUTime);
-    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
 #[tokio::test]
@@ -271,11 +264,11 @@ async fn long_patterns_are_refused_and_long_lists_let_others_work() {
     while service.state().scans == 0 {
         ping(&mut other).await;
     }
-    let begun = computed();
+    let begun = service.server_time();
     for _ in 0..10 {
         ping(&mut other).await;
     }
-    let (took, pages) = (computed() - begun, service.state().scans);
+    let (took, pages) = (service.server_time() - begun, service.state().scans);
     assert!(took < Duration::from_millis(500), "10 PINGs took {took:?} beside a KEYS");
     // The client goes, and its work ends.
     assert!(pages < 20, "the KEYS has ended before it was looked at");
@@ -379,11 +372,11 @@ async fn commands_of_many_small_arguments_let_others_work(path: Path) {
     });
     let mut slowest = Duration::ZERO;
     loop {
-        let begun = computed();
+        let begun = service.server_time();
         ping(&mut other).await;
-        slowest = slowest.max(computed() - begun);
-        if tokio::time::timeout(Duration::from_millis(1), &mut writer).await.is_ok() {
-            break;
+        slowest = slowest.max(service.server_time() - begun);
+        if let Ok(written) = tokio::time::timeout(Duration::from_millis(1), &mut writer).await {
+            break written.expect("both commands have their replies");
         }
     }
     // Parsing one of these is the longest step, and takes some ms.

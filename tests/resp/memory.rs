@@ -9,6 +9,7 @@ use chainring_commands::{
 };
 use chainring_model::chain::Reads;
 use chainring_model::kv::{self, Effects, Key, Op, Outcome, Refusal, Value};
+use rustix::time::{ClockId, clock_gettime};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::ops::Bound;
@@ -55,6 +56,8 @@ pub struct State {
     index: u64,
     /// The time that the last batch has used, in microseconds since 1970.
     micros: i64,
+    /// The CPU time that the chains have spent on runs.
+    chain_time: Duration,
     /// Large reads that a snapshot has answered.
     pub snapshot_reads: usize,
     /// Requests begun.
@@ -142,6 +145,10 @@ impl State {
     }
 }
 
+fn thread_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().expect("it is not negative")
+}
+
 impl Default for Memory {
     fn default() -> Self {
         Memory::new(Path::Chains(1))
@@ -159,6 +166,12 @@ impl Memory {
 
     pub fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("no test panics while it holds the lock")
+    }
+
+    /// Returns the CPU time of the server and its clients. That of the chains is left out: in a
+    /// node, a spare thread serves the clients during a long step.
+    pub fn server_time(&self) -> Duration {
+        thread_time() - self.state().chain_time
     }
 
     fn snapshot(&self, level: Level) -> ReadSnapshot {
@@ -209,7 +222,9 @@ impl Service for Memory {
                 let (memory, commit) = (memory.clone(), Arc::clone(&commit));
                 tokio::spawn(async move {
                     memory.travel(&Key::from("")).await;
-                    let answers = memory.state().execute(level, &run, &*commit);
+                    let (mut state, begun) = (memory.state(), thread_time());
+                    let answers = state.execute(level, &run, &*commit);
+                    state.chain_time += thread_time() - begun;
                     // The client may have gone.
                     let _ = run.reply_to.send(answers);
                 });
