@@ -7,7 +7,7 @@ use crate::batches::client::Client;
 use crate::harness::{
     Cluster, Protocol, Stop, answer, chainring, eventually, run, start, start_cluster,
 };
-use chainring_commands::move_state::ChainsStatus;
+use chainring_commands::move_state::{ChainsStatus, Role};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -54,19 +54,17 @@ impl Cluster {
         serde_json::from_str(&ask(self, 0, "CHAINRING CHAINS")).unwrap()
     }
 
-    /// Orders a move with these arguments of `CHAINRING MOVE`, and waits until it has begun.
-    fn begin_move(&self, arguments: &str) {
-        let mut before = None;
+    /// Orders a move with these arguments of `CHAINRING MOVE`, and waits until its source sends.
+    fn begin_move(&self, node: usize, arguments: &str) {
         eventually("the last move is over", || {
-            let first = self.chains().chains.remove(0);
-            before = first.filter(|it| it.orders.open.is_none()).map(|it| it.orders.last);
-            before.is_some()
+            self.chains().chains.remove(0).is_some_and(|it| it.orders.open.is_none())
         });
         eventually("the move is ordered", || {
-            !ask(self, 0, &format!("CHAINRING MOVE {arguments}")).starts_with("-UNKNOWN")
+            !ask(self, node, &format!("CHAINRING MOVE {arguments}")).starts_with("-UNKNOWN")
         });
         eventually("the move has begun", || {
-            self.chains().chains.iter().flatten().any(|it| Some(it.ownership.last) > before)
+            let sends = |role: &Role| matches!(role, Role::Sending(_));
+            self.chains().chains.iter().flatten().any(|it| sends(&it.ownership.role))
         });
     }
 
@@ -107,7 +105,7 @@ fn keys_go_to_a_new_chain_and_back_while_a_client_counts_and_heads_are_killed() 
             eventually("it counts", || counter.is_finished() || counted.load(Relaxed) > before + 2);
         };
         goes_on();
-        cluster.begin_move("1 2 -1 a: 0 16383 SAFE 1000");
+        cluster.begin_move(2, "1 2 -1 a: 0 16383 SAFE 5000");
         [0, 3].into_iter().for_each(|head| cluster.kill(head));
         goes_on();
         [0, 3].into_iter().for_each(|head| cluster.restart(head));
@@ -131,7 +129,7 @@ fn keys_go_to_a_new_chain_and_back_while_a_client_counts_and_heads_are_killed() 
 fn a_move_that_would_split_a_script_is_refused_and_another_is_cancelled() {
     let cluster = grown(1);
     fill(&cluster, "a:", 10);
-    for mode in ["--check --watch 2", "--watch 2"] {
+    for mode in ["--check --watch 5", "--watch 5"] {
         std::thread::scope(|scope| {
             let moving =
                 scope.spawn(|| cluster.operate(&format!("chains move --to 2 --prefix a: {mode}")));
@@ -165,7 +163,7 @@ fn a_move_right_after_a_cancelled_one_has_its_own_outcome() {
     // The order of the cancelled move stays open only briefly, so try several times.
     for (cancelled, next) in [("a", "a"), ("b", "b"), ("c", "c"), ("z", "d"), ("z", "e")] {
         fill(&cluster, next, 1);
-        cluster.begin_move(&format!("1 2 -1 {cancelled} 0 16383 SAFE 600000"));
+        cluster.begin_move(0, &format!("1 2 -1 {cancelled} 0 16383 SAFE 600000"));
         cluster.cancel_move(0);
         let said = cluster.operate(&format!("chains move --to 2 --prefix {next} --watch 1"));
         assert!(said.unwrap().contains("about 1 key."));
@@ -178,7 +176,7 @@ fn a_move_waits_for_the_first_chain_and_then_has_its_own_outcome() {
     let mut cluster = grown(1);
     fill(&cluster, "a:", 1);
     cluster.move_keys(2, "--prefix a:");
-    cluster.begin_move("2 1 -1 a: 0 16383 SAFE 600000");
+    cluster.begin_move(0, "2 1 -1 a: 0 16383 SAFE 600000");
     cluster.kill(0);
     cluster.cancel_move(1);
     let log = cluster.dir.path().join("log-move");
@@ -195,7 +193,7 @@ fn a_move_waits_for_the_first_chain_and_then_has_its_own_outcome() {
 #[test]
 fn a_check_does_not_take_the_outcome_of_a_shorter_one() {
     let cluster = grown(1);
-    cluster.begin_move("1 2 -1 a: 0 16383 CHECK 120000");
+    cluster.begin_move(0, "1 2 -1 a: 0 16383 CHECK 120000");
     let said = cluster.operate("chains move --to 2 --prefix a: --check --watch 600").unwrap_err();
     assert!(said.contains("another move is running"), "{said}");
 }
@@ -368,7 +366,7 @@ fn a_script_without_keys_that_would_go_to_a_third_chain_stops_a_move() {
     cluster.until_newest_level();
     cluster.move_keys(2, "--db 1");
     std::thread::scope(|scope| {
-        let line = "chains move --to 3 --db 1 --prefix a: --check --watch 2";
+        let line = "chains move --to 3 --db 1 --prefix a: --check --watch 5";
         let moving = scope.spawn(|| cluster.operate(line));
         eventually("it ends", || {
             ask(&cluster, 1, "SELECT 1; EVAL redis.call('INCR','b') 0");
