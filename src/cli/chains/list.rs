@@ -51,7 +51,7 @@ pub fn run(args: &ListArgs) -> Result<(), String> {
     say!("{:>5} {:>12} {:>10} {:>14}  nodes", "chain", "keys", "on disk", "log entries/s");
     for ((chain, before), place) in cluster.chains().zip(before).zip(0..) {
         let after = sample(&cluster, chain);
-        let owned = status.chains.get(place).and_then(|it| Some(it.as_ref()?.keys));
+        let owned = moves::of_chain(&status, place).map(|it| it.keys);
         let load = before.zip(after.as_ref()).map(|(before, after)| {
             let entries = after.committed.saturating_sub(before.committed);
             format!("{:.0}", entries as f64 / (after.at - before.at).as_secs_f64())

@@ -4,7 +4,7 @@ use super::moving::{carry_out, check_gateways};
 use crate::cli::common::Where;
 use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::members::{Change, spread};
-use crate::cli::common::moves::{Move, settle};
+use crate::cli::common::moves::{Move, of_chain, settle};
 use chainring::config::{Cluster, KEY_FILE};
 use chainring_commands::move_state::{ChainsStatus, Mode, Status};
 use chainring_commands::shard_map::Selection;
@@ -78,7 +78,7 @@ fn begin(file: &Path, chain: u32) -> Result<(Change<'_>, String), String> {
 /// Returns whether the last chain does not answer, and all others agree that it has no keys and is
 /// getting none. A move to it cannot be ordered while it is down.
 fn is_down_and_empty(status: &ChainsStatus, last: u32) -> bool {
-    let of = |chain: u32| status.chains.get(chain as usize)?.as_ref();
+    let of = |chain| of_chain(status, chain);
     let agrees = |it: &Status| {
         it.orders.open.is_none() && it.ownership.plan().is_none() && it.ownership.map == status.map
     };

@@ -165,7 +165,8 @@ pub fn status_of_order(cluster: &Cluster) -> Result<(&NodeConfig, ChainsStatus),
     }
 }
 
-fn of_chain(status: &ChainsStatus, chain: u32) -> Option<&Status> {
+/// Returns the status of a chain, numbered from 0, if it has answered.
+pub fn of_chain(status: &ChainsStatus, chain: u32) -> Option<&Status> {
     status.chains.get(chain as usize)?.as_ref()
 }
 

@@ -4,6 +4,7 @@
 use super::{Export, now};
 use crate::cli::common::archive::{Manifest, Moment, Packer};
 use crate::cli::common::chains::{self, Refusal};
+use crate::cli::common::moves::of_chain;
 use crate::cli::common::pages::PATIENCE;
 use crate::cli::common::{Where, failure, login, output, way};
 use chainring::config::{Cluster, NodeConfig, Protocol};
@@ -106,8 +107,7 @@ fn settled(cluster: &Cluster, left_out: &[u32]) -> Result<Option<ChainsStatus>, 
             Err(refusal) => return Err(format!("no backup was written: {}", refusal.why())),
         };
         let is_sealed = |it: &Status| matches!(it.ownership.role, Role::Sealed(..));
-        let is_silent =
-            |chain: u32| status.chains.get(chain as usize - 1).is_none_or(Option::is_none);
+        let is_silent = |chain: u32| of_chain(&status, chain - 1).is_none();
         let is_unknown =
             cluster.chains().any(|chain| !left_out.contains(&chain) && is_silent(chain));
         // A source that does not answer may have sealed the move of a target that does.
