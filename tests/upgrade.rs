@@ -4,7 +4,7 @@
 //! that the release wrote, and whose nodes were all killed under load. `upgrade/make.py` made them,
 //! and describes what is in them.
 
-use crate::harness::{Cluster, Protocol, Setup, answer, eventually, output, run};
+use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
 use chainring_runtime::store::FORMAT;
 use chainring_runtime::transport::WIRE_VERSION;
 use redis::Value;
@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use xz2::read::XzDecoder;
 
 /// Keys with their values; `None` for a key that was deleted.
 type Content = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
@@ -26,13 +26,8 @@ fn named_archive(name: &str) -> PathBuf {
 }
 
 fn unpack(archive: &Path, dir: &Path) {
-    let (packed, mut plain) = (fs::read(archive).unwrap(), Vec::new());
-    lzma_rs::xz_decompress(&mut &packed[..], &mut plain).unwrap();
-    let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&file, plain).unwrap();
-    let mut tar = Command::new("tar");
-    tar.args(["--no-same-owner", "-xf"]).arg(file.path()).arg("-C").arg(dir);
-    assert!(output(&mut tar).status.success());
+    let plain = XzDecoder::new(fs::File::open(archive).unwrap());
+    tar::Archive::new(plain).unpack(dir).unwrap();
 }
 
 /// Puts a released cluster in the place of the new one that has this cluster file. Only the
