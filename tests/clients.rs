@@ -78,6 +78,7 @@ fn program(name: &str) -> std::path::PathBuf {
 fn python(packages: &Path, name: &str) -> Command {
     let mut python = Command::new("python3");
     python.env("PYTHONPATH", packages).arg(program(&format!("{name}.py")));
+    python.env_remove("PYTHONDONTWRITEBYTECODE");
     python
 }
 
@@ -105,7 +106,7 @@ fn libraries_of_python() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let mut pip = Command::new("python3");
         let pip = pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
-        if !installs(package, pip.arg("--target").arg(dir.path()).arg(package)) {
+        if !installs(package, pip.args(["--no-compile", "--target"]).arg(dir.path()).arg(package)) {
             continue;
         }
         for cluster in &clusters {

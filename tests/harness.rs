@@ -4,6 +4,7 @@
 pub mod browser;
 pub mod hosts;
 pub mod keys;
+pub mod packages;
 
 use chainring::local::links::Links;
 use chainring::local::processes::{How, Processes};

@@ -2,15 +2,15 @@
 //! sessions, locks, rate limiters and job queues. Three of them also run on a ring.
 //!
 //! Each script `use_NAME` in `programs/` takes the URLs of two nodes, and passes on Redis too.
-//! `programs/faults.py` runs a queue while nodes fail. Packages are installed into a temporary
-//! directory. What cannot be installed is said to be not tested, unless `CHAINRING_ALL_TOOLS` asks
-//! for it.
+//! `programs/faults.py` runs a queue while nodes fail. What cannot be installed is said to be not
+//! tested, unless `CHAINRING_ALL_TOOLS` asks for it.
 //!
 //! The scripts `large_NAME` do the frameworks' housekeeping. `CHAINRING_SIZE=1` gives them the
 //! sizes of a busy site. `CHAINRING_MEMORY` gives the nodes that setting of `memory`.
 
-use crate::clients::installs;
-use crate::harness::{Cluster, PATIENT, Protocol, Setup, answer, chainring, has_tool, output};
+use crate::harness::{
+    Cluster, PATIENT, Protocol, Setup, answer, chainring, has_tool, output, packages,
+};
 use crate::limits::{await_limits, set_memory};
 use chainring::local::links::Links;
 use std::fs;
@@ -31,28 +31,11 @@ fn file(name: &str) -> PathBuf {
 }
 
 fn python_packages(requirements: &str) -> Option<TempDir> {
-    if !has_tool("python3", &["-m", "pip", "--version"]) {
-        return None;
-    }
-    let dir = TempDir::new().expect("a temporary directory");
-    let mut pip = Command::new("python3");
-    pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
-    pip.args(["--no-deps", "--no-compile", "--target"]).arg(dir.path());
-    pip.arg("--requirement").arg(file(requirements));
-    installs(requirements, &mut pip).then_some(dir)
+    packages::python(&file(requirements))
 }
 
 fn node_packages() -> Option<TempDir> {
-    if !has_tool("npm", &["--version"]) {
-        return None;
-    }
-    let dir = TempDir::new().expect("a temporary directory");
-    for name in ["package.json", "package-lock.json"] {
-        fs::copy(file("node").join(name), dir.path().join(name)).expect("a file of ours");
-    }
-    let mut npm = Command::new("npm");
-    npm.args(["ci", "--no-audit", "--no-fund", "--ignore-scripts"]).current_dir(dir.path());
-    installs("node/package.json", &mut npm).then_some(dir)
+    packages::node(&file("node"))
 }
 
 /// A script that finds its packages in a directory.
@@ -64,6 +47,8 @@ fn script(name: &str, packages: &Path) -> Command {
         _ => "ruby",
     });
     command.arg(file(name)).current_dir(packages).env("PYTHONPATH", packages);
+    // Otherwise each worker would compile its framework again.
+    command.env_remove("PYTHONDONTWRITEBYTECODE");
     command.env("CHAINRING_SIZE", std::env::var("CHAINRING_SIZE").as_deref().unwrap_or(SIZE));
     command
 }
@@ -226,7 +211,7 @@ fn three_frameworks_lose_no_job_while_a_chain_is_added_and_removed() {
         Cluster::set_up(Setup { before_start, program: previous.as_deref(), ..Setup::default() });
     cluster.stop();
     let mut growing = script("growing.py", python.path());
-    growing.current_dir(node.path()).env("PYTHONDONTWRITEBYTECODE", "1");
+    growing.current_dir(node.path());
     growing.arg(chainring().get_program()).arg(cluster.file());
     match previous {
         Some(program) => growing.arg("--previous").arg(program),
@@ -275,9 +260,7 @@ fn moves(name: &str, cluster: &Cluster, dir: &Path, arguments: &[&str]) {
         let mut script = script(name, dir);
         script.env("CHAINRING", chainring().get_program()).env("CLUSTER_FILE", cluster.file());
         script.env("CLUSTER_PORT", cluster.resp[0].port().to_string());
-        assert!(
-            script.env("PYTHONDONTWRITEBYTECODE", "1").args(arguments).status().unwrap().success()
-        );
+        assert!(script.args(arguments).status().unwrap().success());
     }
 }
 
