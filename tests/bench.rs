@@ -174,9 +174,16 @@ fn each_command_is_shown_beside_the_peer() {
     }
     let names = "set,incr,lpush,rpush,lpop,rpop,sadd,hset,spop,zadd,zpopmin,mset,lock,\
                  setex,publish,job,get,hgetall,lrange,zrange,zrank,eval";
-    let mut command = chainring();
-    command.args(["bench", "--keys", "100", "--seconds", "0.3", "--rounds", "1", "--clients", "3"]);
-    let out = output(command.args(["--against", "redis", "--commands", names]));
+    let measure = |seconds| {
+        let mut command = chainring();
+        command.args(["bench", "--keys", "100", "--rounds", "1", "--clients", "3"]);
+        output(command.args(["--seconds", seconds, "--against", "redis", "--commands", names]))
+    };
+    let mut out = measure("0.3");
+    // One sync of a busy disk can outlast so short a round.
+    if String::from_utf8_lossy(&out.stderr).contains("choose a larger --seconds") {
+        out = measure("3");
+    }
     assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     let rows = rows(&String::from_utf8_lossy(&out.stdout));
     let beside = &rows[rows.len() - names.split(',').count()..];

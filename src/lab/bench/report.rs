@@ -183,7 +183,9 @@ impl Case {
         let ratio = self.ratios.iter().find(|ratio| ratio.of == of.name && ratio.to == to.name);
         ratio.map_or(String::new(), |ratio| {
             let Spread { min, median, max } = ratio.spread;
-            format!("{median:.2} ({min:.2} to {max:.2})")
+            // A round with a stall must not read as zero.
+            let digits = if min < 0.01 { 5 } else { 2 };
+            format!("{median:.digits$} ({min:.digits$} to {max:.digits$})")
         })
     }
 
