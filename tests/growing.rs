@@ -60,7 +60,9 @@ impl Cluster {
             self.chains().chains.remove(0).is_some_and(|it| it.orders.open.is_none())
         });
         eventually("the move is ordered", || {
-            !ask(self, node, &format!("CHAINRING MOVE {arguments}")).starts_with("-UNKNOWN")
+            let reply = ask(self, node, &format!("CHAINRING MOVE {arguments}"));
+            assert!(!reply.starts_with("-ERR"), "{reply}");
+            !reply.starts_with("-UNKNOWN") && !reply.starts_with("-TRYAGAIN")
         });
         eventually("the move has begun", || {
             let sends = |role: &Role| matches!(role, Role::Sending(_));
@@ -105,7 +107,7 @@ fn keys_go_to_a_new_chain_and_back_while_a_client_counts_and_heads_are_killed() 
             eventually("it counts", || counter.is_finished() || counted.load(Relaxed) > before + 2);
         };
         goes_on();
-        cluster.begin_move(2, "1 2 -1 a: 0 16383 SAFE 5000");
+        cluster.begin_move(2, "1 2 -1 a: 0 16383 SAFE 15000");
         [0, 3].into_iter().for_each(|head| cluster.kill(head));
         goes_on();
         [0, 3].into_iter().for_each(|head| cluster.restart(head));
