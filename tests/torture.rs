@@ -130,7 +130,10 @@ fn a_member_whose_data_has_differed_fails_the_run() {
     std::fs::set_permissions(&wrapper, PermissionsExt::from_mode(0o755)).unwrap();
     let mut torture = crate::harness::chainring();
     torture.args(["torture", "chain", "--minutes", "0.05", "--program"]).arg(&wrapper);
+    // This seed replaces nodes if the cluster is healthy in time. Their logs count too.
+    torture.args(["--seed", "1421495108"]);
     let out = crate::harness::output(torture.current_dir(dir.path()).env("TMPDIR", dir.path()));
     let said = String::from_utf8_lossy(&out.stdout);
-    assert!(!out.status.success() && said.contains("node 1 has differed"), "{said}");
+    let is_named = |node| said.contains(&format!("node {node} has differed"));
+    assert!(!out.status.success() && (1..=3).all(is_named), "{said}");
 }

@@ -440,8 +440,8 @@ impl Nodes {
             std::thread::sleep(Duration::from_millis(10));
         }
         self.processes.stop();
-        for id in self.states.keys() {
-            let log = self.processes.log(*id);
+        for id in self.ever_started() {
+            let log = self.processes.log(id);
             let texts = [log.with_extension("1"), log].map(std::fs::read_to_string);
             if texts.iter().flatten().any(|text| text.contains("data differs from that of")) {
                 crashes.push(format!("the data of node {id} has differed from another member's"));
@@ -450,11 +450,14 @@ impl Nodes {
         crashes
     }
 
+    /// Returns the nodes of the cluster, and those that have been removed from it.
+    fn ever_started(&self) -> impl Iterator<Item = u32> {
+        self.cluster.nodes.iter().map(|node| node.id).chain(self.replaced.iter().copied())
+    }
+
     /// Replays the traces of all nodes, newcomers too. The nodes have to be stopped.
     pub fn replay(&self, with_coverage: bool) -> Result<(Replayed, Option<Tally>), String> {
-        let ids =
-            self.cluster.nodes.iter().map(|node| node.id).chain(self.replaced.iter().copied());
-        let traces = ids.map(|id| self.processes.trace(id));
+        let traces = self.ever_started().map(|id| self.processes.trace(id));
         let replay = if with_coverage { replay::replay_with_coverage } else { replay::replay };
         replay(&traces.collect::<Vec<_>>()).map_err(|error| {
             format!(
