@@ -14,7 +14,7 @@ use chainring::local::processes::{How, Processes};
 use chainring::node::trace::Replayed;
 use chainring_proofs::refinement::Tally;
 use rustix::io::Errno;
-use rustix::process::{Resource, Signal, getrlimit};
+use rustix::process::{Pid, Resource, Signal, WaitId, WaitIdOptions, getrlimit, waitid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::ExitStatusExt;
@@ -39,6 +39,8 @@ pub struct Nodes {
     were_full: BTreeSet<u32>,
     /// The nodes that were replaced or forgotten.
     replaced: Vec<u32>,
+    /// Complaints about nodes that had crashed before they were killed.
+    crashes: Vec<String>,
     /// The first chain's newest epoch for which other coordinators were asked for.
     requested: u64,
     /// The initial number of nodes.
@@ -143,6 +145,7 @@ impl Nodes {
             full: BTreeSet::new(),
             were_full: BTreeSet::new(),
             replaced: Vec::new(),
+            crashes: Vec::new(),
             requested: 0,
             home: Ipv4Addr::new(127, two, three, four.clamp(1, 254)),
             cluster,
@@ -198,6 +201,13 @@ impl Nodes {
     /// Kills a node, even if it is paused.
     pub fn kill(&mut self, id: u32) -> Result<(), String> {
         self.states.insert(id, State::Down);
+        self.end_process(id)
+    }
+
+    /// Kills a node's process. That discards its exit status, so an earlier crash is noted first.
+    fn end_process(&mut self, id: u32) -> Result<(), String> {
+        let crash = self.processes.pid(id).and_then(peek_exit).filter(|end| is_crash(*end));
+        self.crashes.extend(crash.map(|end| format!("node {id} crashed ({end}): see log-{id}")));
         self.processes.kill(id)
     }
 
@@ -337,12 +347,13 @@ impl Nodes {
         with_node.nodes.push(node);
         self.doors.set(&with_node);
         self.processes.spawn(id)?;
-        while !self.processes.has_ended(id) && start.elapsed() < EXIT_TIMEOUT {
+        let has_ended = || self.processes.pid(id).and_then(peek_exit).is_some();
+        while !has_ended() && start.elapsed() < EXIT_TIMEOUT {
             std::thread::sleep(Duration::from_millis(10));
         }
-        let has_exited = self.processes.has_ended(id);
+        let has_exited = has_ended();
         self.doors.set(&self.cluster);
-        self.processes.kill(id)?;
+        self.end_process(id)?;
         let log = std::fs::read_to_string(self.processes.log(id)).unwrap_or_default();
         if has_exited && log.contains("has forgotten this node") {
             return Ok(());
@@ -428,11 +439,11 @@ impl Nodes {
         complaints
     }
 
-    /// Stops all nodes. Returns a complaint for each one that crashes meanwhile, or whose data has
+    /// Stops all nodes. Returns a complaint for each unreported crash, and each node whose data has
     /// differed from another member's. A resync would hide that from the clients.
     pub fn stop(&mut self) -> Vec<String> {
         self.states.keys().for_each(|id| self.processes.signal(*id, Signal::TERM));
-        let mut crashes = Vec::new();
+        let mut crashes = std::mem::take(&mut self.crashes);
         while self.states.keys().any(|id| self.processes.pid(*id).is_some()) {
             let crashed = self.processes.reap().into_iter().filter(|(_, end)| is_crash(*end));
             crashes
@@ -469,6 +480,13 @@ impl Nodes {
     }
 }
 
+/// Returns the exit status of a child that has ended, without reaping it.
+fn peek_exit(child: Pid) -> Option<ExitStatus> {
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    let end = waitid(WaitId::Pid(child), options).ok()??;
+    end.exit_status().map(|code| code << 8).or(end.terminating_signal()).map(ExitStatus::from_raw)
+}
+
 /// Whether a node has ended by a panic or a signal. SIGTERM ends one that is only starting.
 fn is_crash(end: ExitStatus) -> bool {
     end.code() == Some(101) || end.signal().is_some_and(|signal| signal != Signal::TERM.as_raw())
@@ -476,4 +494,25 @@ fn is_crash(end: ExitStatus) -> bool {
 
 fn write(file: &Path, text: &str) -> Result<(), String> {
     config::write(file, text).map_err(|error| format!("cannot write {}: {error}", file.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::process::{Command, Stdio};
+
+    #[test]
+    fn a_crash_is_seen_before_the_process_is_reaped() {
+        for (end, crashes) in [("exit 101", true), ("kill -KILL $$", true), ("exit 1", false)] {
+            let script = format!("read line; {end}");
+            let mut child =
+                Command::new("sh").args(["-c", &script]).stdin(Stdio::piped()).spawn().unwrap();
+            let pid = Pid::from_child(&child);
+            assert_eq!(peek_exit(pid), None);
+            drop(child.stdin.take());
+            waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).unwrap();
+            let seen = peek_exit(pid).unwrap();
+            assert_eq!((seen, is_crash(seen)), (child.wait().unwrap(), crashes));
+        }
+    }
 }
