@@ -102,6 +102,12 @@ pub(super) struct Chance {
     crashes: Option<u8>,
 }
 
+/// Returns an id's bit in [`Chance::stalled`]. An id of 64 or more shares the bit of a lower one,
+/// which only changes the weights of its messages.
+fn bit(id: u8) -> u64 {
+    1 << (id % 64)
+}
+
 impl Odds {
     fn draw(rng: &mut SeededRng) -> Self {
         Odds {
@@ -212,12 +218,12 @@ impl Chance {
         let kind = &mut self.kinds[usize::from(link.kind)];
         kind.has_had_effect |= is_taken && !matches!(chosen, Move::Sync(_));
         let Move::Deliver(envelope) = chosen else { return };
-        self.stalled &= !(1 << link.src | 1 << link.dst);
+        self.stalled &= !(bit(link.src) | bit(link.dst));
         if is_taken && live.is_ahead_of_disk(envelope.dst) {
             kind.has_caused_save = true;
             self.fired.retain(|timer| timer.src != link.dst);
             if kind.stalls && self.rng.below(3) > 0 {
-                self.stalled |= 1 << link.src;
+                self.stalled |= bit(link.src);
             }
         }
         let stays = match () {
@@ -248,8 +254,8 @@ impl Chance {
         }
     }
 
-    /// Builds the [`Link`] of a message or timer. Each field fits in a `u8`: actor ids are below
-    /// 64, and a protocol has fewer than 256 kinds of message and timer.
+    /// Builds the [`Link`] of a message or timer. A protocol has fewer than 256 kinds of message
+    /// and timer. Ids that are equal in their lowest byte share their links' weights.
     fn link(&mut self, src: Id, dst: Id, value: &dyn Debug) -> Link {
         let kind = self.place_of(kind(value)) as u8;
         Link { src: usize::from(src) as u8, dst: usize::from(dst) as u8, kind }
@@ -285,7 +291,7 @@ impl Chance {
         mix.write_u64(self.salt ^ u64::from_le_bytes([src, dst, kind, 0, 0, 0, 0, 0]));
         let (drawn, kind) = (mix.finish(), &self.kinds[usize::from(kind)]);
         let more = match () {
-            () if (self.stalled >> src | self.stalled >> dst) & 1 == 1 => STALLED,
+            () if self.stalled & (bit(src) | bit(dst)) != 0 => STALLED,
             () if kind.trickles && kind.has_caused_save => self.odds.spread,
             () if drawn % 100 < self.odds.slow => 1 + (drawn >> 32) % self.odds.spread,
             () => 0,
