@@ -246,10 +246,34 @@ fn a_ring_of_format_7_opens_whole() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_chain_of_release_0_1_10_opens_whole() {
+    let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, "7-1a0af7b7"));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 25);
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_ring_of_release_0_1_10_opens_whole() {
+    let cluster = opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, "7-1a0af7b7"));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 8);
+}
+
+#[test]
 fn two_chains_of_format_7_open_whole_in_the_middle_of_a_move() {
+    finishes_its_move(|file| replace_with(file, &named_archive("moves-7")));
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn two_chains_of_release_0_1_10_open_whole_in_the_middle_of_a_move() {
+    finishes_its_move(|file| replace_with(file, &named_archive("moves-7-1a0af7b7")));
+}
+
+fn finishes_its_move(unpack: fn(&Path)) {
     let cluster = Cluster::set_up(Setup {
         options: &["--nodes", "2", "--chains", "2"],
-        before_start: Some(|file| replace_with(file, &named_archive("moves-7"))),
+        before_start: Some(unpack),
         ..Setup::default()
     });
     let expected = expected(cluster.dir.path()).into_iter();
