@@ -54,19 +54,26 @@ fn tree(package: &str, edges: &str, depth: Option<&str>) -> BTreeSet<String> {
 
 /// The same, with further options of `cargo tree`.
 fn tree_with(package: &str, edges: &str, depth: Option<&str>, more: &[&str]) -> BTreeSet<String> {
-    let mut cargo = Command::new(env!("CARGO"));
-    cargo.current_dir(root()).args(["tree", "--offline", "--prefix", "none", "--package", package]);
-    cargo.args(["--edges", edges]).args(more);
+    let mut options = vec!["--package", package, "--edges", edges];
+    options.extend(more);
     if let Some(depth) = depth {
-        cargo.args(["--depth", depth]);
+        options.extend(["--depth", depth]);
     }
+    let lines = cargo_tree(&options);
+    let names = lines.iter().filter_map(|line| line.split(' ').next());
+    names.filter(|name| *name != package).map(str::to_string).collect()
+}
+
+/// The packages that `cargo tree` prints with these options, one line each.
+fn cargo_tree(options: &[&str]) -> BTreeSet<String> {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.current_dir(root()).args(["tree", "--offline", "--prefix", "none"]).args(options);
     let output = cargo.output().expect("cargo runs");
     let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "cargo tree --package {package}: {errors}");
+    assert!(output.status.success(), "cargo tree {options:?}: {errors}");
     let text = String::from_utf8(output.stdout).expect("names of crates are text");
-    let names = text.lines().filter_map(|line| line.split(' ').next());
-    let others = names.filter(|name| !name.is_empty() && *name != package);
-    others.map(str::to_string).collect()
+    let lines = text.lines().filter(|line| !line.is_empty());
+    lines.map(|line| line.trim_end_matches(" (*)").to_string()).collect()
 }
 
 fn of(names: &[&str]) -> BTreeSet<String> {
@@ -121,6 +128,25 @@ fn a_node_without_the_lab_needs_neither_the_checker_nor_charts() {
     // tiny_http is not among these, because stateright always has it.
     for name in ["chainring-proofs", "hdrhistogram", "plotters"] {
         assert!(with.contains(name) && !without.contains(name), "{name}");
+    }
+}
+
+/// Otherwise `cargo run`, `cargo test --workspace` and `cargo test -p` compile a library each.
+#[test]
+fn each_package_builds_with_the_features_of_the_workspace() {
+    let with_features = |selection: &[&str]| cargo_tree(&[selection, &["-f", "{p} {f}"]].concat());
+    let workspace = with_features(&["--workspace"]);
+    let name = |line: &str| line.split(' ').next().expect("a name").to_string();
+    let assert_agrees = |selection: &[&str], remedy: &str| {
+        let selected = with_features(selection);
+        let Some(line) = selected.difference(&workspace).next() else { return };
+        let wanted = Vec::from_iter(workspace.iter().filter(|it| name(it) == name(line)));
+        panic!("{selection:?} builds `{line}`, and the workspace {wanted:?}: {remedy}");
+    };
+    let program = ["--package", "chainring", "--edges", "no-dev"];
+    assert_agrees(&program, "a dev-dependency must add no feature to what the program has");
+    for member in cargo_tree(&["--workspace", "--depth", "0"]) {
+        assert_agrees(&["--package", &name(&member)], "add it to xtask/features/Cargo.toml");
     }
 }
 
