@@ -326,12 +326,13 @@ fn assert_layered(folder: &str, parent: &[&str], layers: &[&[&str]]) {
 
 #[test]
 fn the_library_and_the_program_import_downward_only() {
+    let lowest = ["address", "files", "mutex", "tasks"];
     let base = ["resp", "status", "tell"];
     assert_layered("src", &[], &[&["cli"], &["lab"]]);
     assert_layered(
         "server/src",
         &[],
-        &[&["address", "files", "mutex"], &base, &["config"], &["members"], &["local", "node"]],
+        &[&lowest, &base, &["config"], &["members"], &["local", "node"]],
     );
 }
 

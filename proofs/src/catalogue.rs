@@ -19,6 +19,7 @@ use crate::claim::Claim;
 use crate::history::Recorder;
 use crate::simulate::dice::Dice;
 use crate::{chain, coordinators, front, membership, ring, witness};
+use chainring_commands::internal::cold;
 use chainring_model::prune::Prune;
 use chainring_model::shipped::Feature;
 use chainring_model::{Mechanism, Rule, Without};
@@ -333,7 +334,7 @@ pub fn unknown(name: &str) -> String {
 pub fn nearest<'a>(mistyped: &str, names: impl IntoIterator<Item = &'a str>) -> String {
     let mut names: Vec<_> =
         names.into_iter().map(|name| (strsim::jaro_winkler(mistyped, name), name)).collect();
-    names.sort_by(|(one, _), (other, _)| other.total_cmp(one));
+    cold::sort_by(&mut names, |(one, _), (other, _)| other.total_cmp(one));
     let named: Vec<_> = names.iter().take(3).map(|(_, name)| format!("`{name}`")).collect();
     named.join(", ")
 }

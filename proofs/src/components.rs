@@ -32,6 +32,7 @@ use crate::checker::erased::{Searchable, search};
 use crate::checker::plain::PlainModel;
 use crate::checker::run::Report;
 use crate::mutants::Catch;
+use chainring_commands::internal::cold;
 
 /// Returns all models. The first word of a model's name is its family.
 pub fn all() -> Vec<System> {
@@ -53,7 +54,7 @@ pub fn all() -> Vec<System> {
     all.extend(memory::systems());
     all.extend(moves::systems());
     all.push(route::system());
-    all.sort_by_key(System::family);
+    cold::sort_by_key(&mut all, System::family);
     all
 }
 

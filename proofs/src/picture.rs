@@ -24,6 +24,7 @@ pub(crate) use label::short;
 use crate::claim;
 use crate::history::batches;
 use bars::Span;
+use chainring_commands::internal::cold;
 use chainring_model::kv::{Key, Op, Outcome};
 use stateright::actor::Id;
 use std::collections::{BTreeSet, HashMap};
@@ -281,7 +282,7 @@ impl Picture {
             let client = columns.place(span.call.client);
             picture.add(span, client, &row_of);
         }
-        picture.operations.sort_by_key(|operation| operation.from);
+        cold::sort_by_key(&mut picture.operations, |operation| operation.from);
         picture
     }
 
@@ -439,7 +440,7 @@ impl Columns {
                 (false, *gateway, gateway == id, *id)
             })
         };
-        ids.sort_by_key(beside);
+        cold::sort_by_key(&mut ids, beside);
         ids.dedup();
         Columns(ids)
     }

@@ -8,6 +8,7 @@ use crate::simulate::engine::{Engine, Run};
 use crate::simulate::scene::{Counters, Subject};
 use crate::simulate::weather;
 use crate::{chain, mutants, ring};
+use chainring_commands::internal::cold;
 use chainring_model::{Mechanism, Without};
 use serde::Serialize;
 use std::fmt::{self, Display, Formatter};
@@ -206,7 +207,7 @@ fn simulate(
         }
     });
     let mut report = report.into_inner().unwrap_or_else(PoisonError::into_inner);
-    report.failures.sort_by_key(|failure| failure.seed);
+    cold::sort_by_key(&mut report.failures, |failure| failure.seed);
     report.seconds = start.elapsed().as_secs_f64();
     report
 }

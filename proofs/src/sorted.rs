@@ -7,11 +7,11 @@ use std::fmt::{self, Debug, Formatter};
 use std::ops::Deref;
 
 /// A map whose entries are sorted by key.
-#[derive(Clone, Hash, PartialEq)]
+#[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub(crate) struct VecMap<K, V>(Vec<(K, V)>);
 
 /// A set whose members are sorted.
-#[derive(Clone, Hash, PartialEq)]
+#[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub(crate) struct VecSet<T>(Vec<T>);
 
 impl<K, V> VecMap<K, V> {
@@ -60,6 +60,10 @@ impl<T: Ord> VecSet<T> {
         }
     }
 
+    pub fn remove(&mut self, member: &T) -> bool {
+        self.0.binary_search(member).map(|index| self.0.remove(index)).is_ok()
+    }
+
     pub fn retain(&mut self, keep: impl FnMut(&T) -> bool) {
         self.0.retain(keep);
     }
@@ -72,6 +76,32 @@ pub(crate) fn insertion_sort<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) 
             items.swap(index - 1, index);
             index -= 1;
         }
+    }
+}
+
+impl<K, V> Default for VecMap<K, V> {
+    fn default() -> Self {
+        VecMap::new()
+    }
+}
+
+impl<T: Ord> Default for VecSet<T> {
+    fn default() -> Self {
+        VecSet::new()
+    }
+}
+
+impl<K: Ord, V> FromIterator<(K, V)> for VecMap<K, V> {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Self {
+        let mut map = VecMap::new();
+        entries.into_iter().for_each(|(key, value)| map.insert(key, value));
+        map
+    }
+}
+
+impl<T: Ord> Extend<T> for VecSet<T> {
+    fn extend<I: IntoIterator<Item = T>>(&mut self, members: I) {
+        members.into_iter().for_each(|member| self.insert(member));
     }
 }
 
@@ -119,9 +149,12 @@ mod tests {
             set.insert(key);
             tree_set.insert(key);
             assert_eq!(map.remove(&gone), tree_map.remove(&gone));
+            assert_eq!(set.remove(&gone), tree_set.remove(&gone));
             assert_eq!(format!("{map:?} {set:?}"), format!("{tree_map:?} {tree_set:?}"));
             pairs.push((key, value));
         }
+        let collected = VecMap::from_iter(pairs.clone());
+        assert_eq!(format!("{collected:?}"), format!("{:?}", BTreeMap::from_iter(pairs.clone())));
         insertion_sort(&mut pairs, |(key, _)| *key);
         assert!(pairs.is_sorted(), "equal keys keep their order");
     }

@@ -1,5 +1,6 @@
 //! The address of a node as people write it: a host name or an IP address, and a port.
 
+use chainring_commands::internal::cold;
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Display, Formatter};
 use std::io;
@@ -72,7 +73,7 @@ impl Address {
         let found = (name, port).to_socket_addrs().map_err(|error| failed(&error))?;
         // Some resolvers answer 0.0.0.0 for a name that they block.
         let mut found: Vec<_> = found.filter(|socket| !socket.ip().is_unspecified()).collect();
-        found.sort_unstable();
+        cold::sort(&mut found);
         found.dedup();
         if found.is_empty() { Err(failed(&"it has no address")) } else { Ok(found) }
     }

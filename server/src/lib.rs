@@ -19,6 +19,7 @@ mod mutex;
 pub mod node;
 pub mod resp;
 pub mod status;
+mod tasks;
 pub mod tell;
 
 #[doc(no_inline)]

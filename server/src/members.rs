@@ -18,6 +18,7 @@ use crate::config::{
     self, Addresses, Cluster, Document, GivenOut, NodeConfig, NodeTable, Protocol, Tuning,
 };
 use crate::files;
+use chainring_commands::internal::cold;
 use chainring_model::roster::{self, Entry, Objection};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -53,7 +54,7 @@ impl Members {
     pub fn of(cluster: &Cluster, tuning: &Tuning) -> Self {
         let table = |node| NodeTable::new(node, tuning.addresses(node));
         let mut nodes: Vec<_> = cluster.nodes.iter().map(table).collect();
-        nodes.sort_by_key(|node| node.id);
+        cold::sort_by_key(&mut nodes, |node| node.id);
         let (forgotten, highest_ids) = (BTreeSet::new(), cluster.given_out);
         Members { cluster: cluster.cluster, forgotten, highest_ids, nodes }
     }
@@ -245,7 +246,7 @@ impl Members {
 
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let mut members: Members = toml::from_str(text).map_err(|it| it.message().to_string())?;
-        members.nodes.sort_by_key(|node| node.id);
+        cold::sort_by_key(&mut members.nodes, |node| node.id);
         members.nodes.dedup_by_key(|node| node.id);
         Ok(members)
     }

@@ -70,6 +70,7 @@ mod witness;
 use crate::config::{self, Cluster, KeysError, NodeConfig, Tuning};
 use crate::resp::{Executor, Server, ServerOptions};
 use crate::status::me;
+use crate::tasks::{SpawnBoxed, spawn_blocking};
 use activity::Activity;
 use chain::ChainProtocol;
 use chainring_commands::Level;
@@ -442,8 +443,8 @@ impl<P: Operate> Running<P> {
         let started = driver.start(Router::new(routes, large.post()))?;
         let event_loop = EventLoop::new(started, receiver, Arc::clone(&activity))?;
         let (mut actors, notifier) = (JoinSet::new(), witness.notifier());
-        actors.spawn(async { Err(witness.run_background().await) });
-        actors.spawn(until_removed(Arc::clone(&members)));
+        actors.spawn_boxed(async { Err(witness.run_background().await) });
+        actors.spawn_boxed(until_removed(Arc::clone(&members)));
         let access =
             follow_files(options.follow, base, &members, &server_options, &transport, &mut beside);
         let context = Arc::new(Context {
@@ -468,10 +469,10 @@ impl<P: Operate> Running<P> {
             http: http.address(),
         });
         let watchdog = Watchdog::new(&context, heartbeats, journal, is_led);
-        actors.spawn(takeover::run(jobs, event_loop, watchdog));
-        beside.spawn(watch_clocks(Arc::clone(&context), clocks, round_trips));
+        actors.spawn_boxed(takeover::run(jobs, event_loop, watchdog));
+        beside.spawn_boxed(watch_clocks(Arc::clone(&context), clocks, round_trips));
         let executor = start_tasks(&context, upgrade, heard.calls, &mut beside, is_led);
-        actors.spawn(audit(Arc::clone(&context), &inboxes, heard.audit));
+        actors.spawn_boxed(audit(Arc::clone(&context), &inboxes, heard.audit));
         let (server, resp, stopping) = (None, node.resp, heard.stopping);
         let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;
         let front = NodeService::of(Arc::clone(&context), executor);
@@ -584,11 +585,11 @@ fn follow_files(
     if let Some(file) = file {
         let started = (&cluster, &members.tuning);
         let follower = server_options::Follower::new(started, &members.own, base, options, &access);
-        beside.spawn(follow::follow(file, Arc::clone(members), follower));
-        beside.spawn(keys::follow(cluster, base.to_path_buf(), Arc::clone(transport)));
+        beside.spawn_boxed(follow::follow(file, Arc::clone(members), follower));
+        beside.spawn_boxed(keys::follow(cluster, base.to_path_buf(), Arc::clone(transport)));
     }
     if let Some(tls) = &options.tls {
-        beside.spawn(server_options::renew(tls.clone(), Arc::clone(&access)));
+        beside.spawn_boxed(server_options::renew(tls.clone(), Arc::clone(&access)));
     }
     access
 }
@@ -603,7 +604,7 @@ async fn open_stores<P: Protocol>(
 ) -> Result<(ActorsOf<P>, DisksOf<P>), NodeError> {
     let (cluster, node, base) = (members.cluster(), members.own.clone(), base.to_path_buf());
     let memory = members.memory;
-    let opening = tokio::task::spawn_blocking(move || {
+    let opening = spawn_blocking(move || {
         let disks = stores::open::<P>(&cluster, hashing, &node, &actors, &base, memory);
         disks.map(|disks| (actors, disks))
     });
@@ -624,22 +625,22 @@ fn start_tasks<P: Operate>(
     is_led: bool,
 ) -> Option<Executor> {
     context.check_removals();
-    beside.spawn(upgrade_stores(Arc::clone(context), upgrade));
-    beside.spawn(links::watch(Arc::clone(context)));
-    beside.spawn(watch_disks(Arc::clone(context)));
+    beside.spawn_boxed(upgrade_stores(Arc::clone(context), upgrade));
+    beside.spawn_boxed(links::watch(Arc::clone(context)));
+    beside.spawn_boxed(watch_disks(Arc::clone(context)));
     // A test scheduler replays a model's single-key operations, so disable command batches and the
     // background tasks that could interfere with the schedule.
     let executor = if is_led { None } else { P::executor(context, beside) };
     if let Some(executor) = &executor {
         executor.connect(Arc::clone(context) as _, calls, beside);
-        beside.spawn(operate::watch_memory(Arc::clone(context), executor.clone()));
+        beside.spawn_boxed(operate::watch_memory(Arc::clone(context), executor.clone()));
     }
     if !is_led {
-        beside.spawn(operate::watch_sync_delay(context.dir.clone()));
-        beside.spawn(watch_contact(Arc::clone(context)));
-        beside.spawn(watch_coordinators(Arc::clone(context)));
+        beside.spawn_boxed(operate::watch_sync_delay(context.dir.clone()));
+        beside.spawn_boxed(watch_contact(Arc::clone(context)));
+        beside.spawn_boxed(watch_coordinators(Arc::clone(context)));
     }
-    beside.spawn(P::run_background(Arc::clone(context)));
+    beside.spawn_boxed(P::run_background(Arc::clone(context)));
     executor
 }
 

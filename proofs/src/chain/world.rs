@@ -7,6 +7,7 @@ use crate::checker::state as system;
 use crate::checker::state::CheckedState;
 use crate::claim::Claim;
 use crate::history::History;
+use crate::sorted::insertion_sort;
 use chainring_model::Without;
 use chainring_model::chain::{
     ChainActor, ChainState, Cursor, Entry, Key, Msg, Nested, ReplicaState, Row, Term, Transfer,
@@ -397,7 +398,7 @@ impl Saved {
         let place =
             |member: &Rc<Member>| newest.as_ref()?.chain.iter().position(|id| *id == member.id);
         let mut chain: Vec<_> = members.iter().filter(|it| place(it).is_some()).cloned().collect();
-        chain.sort_by_key(place);
+        insertion_sort(&mut chain, place);
         let teaches = |tail: &Member, learner: &Member| {
             let since = tail.view.learner.filter(|_| tail.view.tail() == Some(tail.id));
             since.is_some_and(|(id, since)| {

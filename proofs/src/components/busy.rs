@@ -10,17 +10,17 @@ mod faults;
 mod reports;
 mod timers;
 
+use crate::sorted::VecMap;
 use chainring_model::busy::{Heard, INTERVAL, Observation, Policy, Rule, Sender};
 use chainring_model::chain::msg::Invoke;
 use chainring_model::chain::{ChainActor, ChainState, Gateway, Key, Msg, Nested, Reads};
 use chainring_model::chain::{Replica, Row, Timeouts, Timer, View};
 use chainring_model::coordinator::Coordinator;
 use chainring_model::kv::{Op, OpId, Outcome};
-use chainring_model::{Intact, shipped::ChainActors, store::MapStore};
+use chainring_model::{Without, shipped::ChainActors, store::MapStore};
 use stateright::actor::{Actor, Command, Id, Out};
 use stateright::{Model, Property};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -64,7 +64,7 @@ struct World {
     now: Duration,
     states: Vec<ChainState<Disk>>,
     /// Each actor's timers, with when they were set and first due.
-    timers: BTreeMap<(usize, Timer), Range<Duration>>,
+    timers: VecMap<(usize, Timer), Range<Duration>>,
     /// The busy messages that each actor's node has received.
     heard: [Heard; 4],
     network: Vec<(usize, usize, Msg)>,
@@ -124,7 +124,7 @@ impl World {
         self.now >= failed + FAILOVER && !self.was_removed && !is_hindered
     }
 
-    fn perform(&mut self, actor: usize, out: Out<ChainActor<Disk>>) {
+    fn perform(&mut self, actor: usize, out: Out<ChainActor<Disk, Without>>) {
         for command in out {
             match command {
                 Command::Send(_, Msg::Return(it)) => self.outcome = Some(it.outcome),
@@ -142,7 +142,7 @@ impl World {
 }
 
 struct System {
-    actors: Vec<(ChainActor<Disk>, Disk)>,
+    actors: Vec<(ChainActor<Disk, Without>, Disk)>,
     bound: Duration,
     without: Option<Rule>,
 }
@@ -150,7 +150,7 @@ struct System {
 impl System {
     fn new(timeouts: Timeouts, bound: Duration, without: Option<Rule>) -> Self {
         let view = View::new(1, vec![0.into(), 1.into()]).decided_by(vec![COORDINATOR.into()]);
-        let build = ChainActors::new(timeouts, 1, 0, Intact);
+        let build = ChainActors::new(timeouts, 1, 0, Without(None));
         let [mut of_replica, mut of_gateway, disk] = [(); 3].map(|()| Disk::default());
         let mut of_coordinator = Nested(disk);
         Replica::init(&mut of_replica, view.clone());
@@ -184,7 +184,7 @@ impl System {
     }
 
     fn fire(&self, world: &mut World) {
-        for key @ (actor, timer) in Vec::from_iter(world.timers.keys().copied()) {
+        for key @ (actor, timer) in Vec::from_iter(world.timers.iter().map(|(key, _)| *key)) {
             let Some(set) = world.timers.get(&key).filter(|set| set.end <= world.now) else {
                 continue;
             };

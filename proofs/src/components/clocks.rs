@@ -11,6 +11,7 @@ mod distant;
 mod peers;
 
 use super::System;
+use crate::sorted::insertion_sort;
 use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, Rule, State, Timekeeper};
 use stateright::actor::{Actor, Command, Id, Out};
 use stateright::{Model, Property};
@@ -145,7 +146,7 @@ impl Clocks {
                 }
             }
         }
-        answers.sort_by_key(|(arrival, ..)| *arrival);
+        insertion_sort(&mut answers, |(arrival, ..)| *arrival);
         let (mut state, out) = (Cow::Owned(std::mem::take(&mut node.state)), &mut Out::new());
         let mut offsets = Vec::new();
         for (arrival, peer, answer) in answers {

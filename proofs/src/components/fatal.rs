@@ -16,7 +16,7 @@ use chainring_model::coordinator::{self, msg::Install};
 use chainring_model::fatal::{Announcer, Named, Rule};
 use chainring_model::kv::{Batch, Effects, Op, OpId, Value};
 use chainring_model::machine::{Machine, Rows};
-use chainring_model::{Intact, shipped::ChainActors, store::MapStore};
+use chainring_model::{Without, shipped::ChainActors, store::MapStore};
 use stateright::{Model, Property};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -135,8 +135,8 @@ impl World {
 }
 
 impl Chain {
-    fn actor(world: &World, id: usize, refuses: bool) -> ChainActor<Disk> {
-        let build = ChainActors::new(Timeouts::default(), 1, 0, Intact);
+    fn actor(world: &World, id: usize, refuses: bool) -> ChainActor<Disk, Without> {
+        let build = ChainActors::new(Timeouts::default(), 1, 0, Without(None));
         // A read goes to two live members only if the client's node is one of them.
         let nearest = (!world.is_fatal).then_some(0.into());
         let machine =

@@ -8,7 +8,7 @@ use chainring_model::ring::place::position;
 use chainring_model::ring::{Ballot, Content, Key, Msg, Node, RECENT, Register, Report, Ring};
 use chainring_model::ring::{RingActor, RingState, Row, Timeouts, View};
 use chainring_model::store::{MapStore, Store};
-use chainring_model::{Intact, shipped::RingActors};
+use chainring_model::{Without, shipped::RingActors};
 use stateright::actor::Id;
 use stateright::{Model, Property};
 
@@ -53,8 +53,10 @@ struct World {
     is_idle: bool,
 }
 
-fn actor(rows: usize) -> RingActor<Disk> {
-    RingActor::Node(RingActors::new(Timeouts::default(), RECENT, Intact).node(None).parts(rows))
+fn actor(rows: usize) -> RingActor<Disk, Without> {
+    RingActor::Node(
+        RingActors::new(Timeouts::default(), RECENT, Without(None)).node(None).parts(rows),
+    )
 }
 
 fn start(id: usize, large: u8, rows: usize) -> (RingState<Disk>, Vec<Sent<Msg>>) {

@@ -6,13 +6,15 @@
 
 use super::System;
 use super::steps::{self, Event};
+use crate::sorted::VecMap;
+use chainring_commands::internal::cold;
 use chainring_model::membership::{Entry, Key, Member, MemberState, Msg, Row, Status};
 use chainring_model::membership::{Timeouts, Timer};
 use chainring_model::store::{MapStore, Store};
 use chainring_model::{Mechanism, Without};
 use stateright::actor::{Command, Id, Out};
 use stateright::{Model, Property};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 type Disk = MapStore<Key, Row>;
 type Detector = Member<Disk, Without>;
@@ -107,9 +109,9 @@ impl Fault {
 struct World {
     now: u64,
     states: [Option<MemberState<Disk>>; FOUNDERS + 1],
-    timers: BTreeMap<(usize, Timer), u64>,
+    timers: VecMap<(usize, Timer), u64>,
     /// The nodes in each member's last report, and its time.
-    reports: BTreeMap<usize, (BTreeSet<Id>, u64)>,
+    reports: VecMap<usize, (BTreeSet<Id>, u64)>,
     /// Whether the founders know of 40 former members.
     is_old: bool,
     /// The fault, and when it began.
@@ -151,7 +153,7 @@ impl World {
 impl Gossip {
     fn actor(&self, id: usize) -> Detector {
         let seeds = 0..if id == FOUNDERS { 1 } else { FOUNDERS };
-        let seeds = seeds.map(|member| (member.into(), (NODE + member).into())).collect();
+        let seeds = cold::map(seeds.map(|member| (member.into(), (NODE + member).into())));
         let coordinator = Some((COORDINATOR + id).into());
         Member::with((NODE + id).into(), seeds, coordinator, Timeouts::default(), self.0)
     }
@@ -165,7 +167,7 @@ impl Gossip {
             disk.put(Key::Member(former.into()), Row::Member(entry));
         }
         let (disk, mut out) = (world.states[id].take().map_or(disk, |it| it.store), Out::new());
-        world.timers.retain(|(owner, _), _| *owner != id);
+        world.timers.retain(|((owner, _), _)| *owner != id);
         world.reports.remove(&id);
         world.states[id] = self.actor(id).start(id.into(), Some(disk), &mut out);
         self.perform(world, id, out);
@@ -179,7 +181,7 @@ impl Gossip {
             let Some((src, command)) = commands.pop_front() else { return };
             match command {
                 Command::Send(_, Msg::Report(it)) => {
-                    _ = world.reports.insert(src, (it.gone, world.now))
+                    world.reports.insert(src, (it.gone, world.now))
                 }
                 Command::Send(dst, msg) => {
                     let dst = usize::from(dst);
@@ -249,7 +251,7 @@ impl Model for Gossip {
         match fault {
             Some(Fault::Join) => self.start(&mut world, FOUNDERS),
             Some(Fault::Leave(id)) => self.handle(&mut world, id, Event::Message(id, Msg::Leave)),
-            Some(Fault::Crash(id)) => world.timers.retain(|(owner, _), _| *owner != id),
+            Some(Fault::Crash(id)) => world.timers.retain(|((owner, _), _)| *owner != id),
             _ => {}
         }
         while let Some((due, key)) = world.timers.iter().map(|(key, due)| (*due, *key)).min()

@@ -5,6 +5,7 @@
 //! node 0 and the client, and choose a third value at other nodes.
 
 use super::{System, steps};
+use crate::sorted::{VecMap, VecSet};
 use chainring_model::extension::{Extension, Packet};
 use chainring_model::grouping::{Grouping, GroupingState};
 use chainring_model::kv::{Key, OpId, Value};
@@ -17,7 +18,6 @@ use chainring_model::store::MapStore;
 use chainring_model::{Mechanism, Without, coordinator};
 use stateright::actor::Id;
 use stateright::{Model, Property};
-use std::collections::{BTreeMap, BTreeSet};
 
 const NODES: usize = 3;
 const CLIENT: usize = 9;
@@ -71,13 +71,13 @@ struct World {
     /// The replica on the client's node, which may be outside the ring.
     own: usize,
     /// The nodes that have voted for the second value.
-    voters: BTreeSet<usize>,
+    voters: VecSet<usize>,
     has_moved: bool,
     groups: u64,
     /// The group in flight, and the newest value that was chosen when it began.
     read: Option<(GroupRead, u64)>,
-    requests: BTreeMap<usize, ReadKeys>,
-    answers: BTreeSet<(usize, Votes)>,
+    requests: VecMap<usize, ReadKeys>,
+    answers: VecSet<(usize, Votes)>,
     has_read_second: bool,
     has_gone_alone: bool,
     is_unchosen: bool,
@@ -203,7 +203,7 @@ impl Model for Setup {
             actions.extend((!world.has_moved).then_some(Action::Move));
         }
         actions.extend((world.groups < self.groups).then_some(Action::Start));
-        actions.extend(world.requests.keys().copied().map(Action::Answer));
+        actions.extend(world.requests.iter().map(|(node, _)| Action::Answer(*node)));
         actions.extend(world.answers.iter().map(|(src, it)| Action::Count(*src, it.clone())));
     }
 

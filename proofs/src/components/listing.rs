@@ -5,6 +5,8 @@
 
 use super::System;
 use super::steps;
+use crate::sorted::insertion_sort;
+use chainring_commands::internal::cold;
 use chainring_model::kv::Key;
 use chainring_model::ring::listing::{At, Page, merge};
 use chainring_model::ring::msg::{Scan, Scanned};
@@ -92,7 +94,7 @@ impl World {
 
     fn existing(&self) -> Vec<Key> {
         let mut keys = Vec::from_iter(KEYS.into_iter().filter(|key| self.deleted != Some(key)));
-        keys.sort_by_key(|key| position(key.as_bytes()));
+        insertion_sort(&mut keys, |key| position(key.as_bytes()));
         keys.into_iter().map(Key::from).collect()
     }
 }
@@ -119,7 +121,7 @@ impl Model for Listing {
 
     fn next_state(&self, before: &World, Ask { nodes, rows, limit }: Ask) -> Option<World> {
         let asked = (0..NODES).filter(|id| nodes >> id & 1 == 1);
-        let answers = asked.filter_map(|id| before.answer(id, rows)).collect();
+        let answers = cold::map(asked.filter_map(|id| before.answer(id, rows)));
         let (keys, end) = merge(&view(), before.after.as_ref(), &answers, limit, &self.0)?;
         let mut world = before.clone();
         (world.has_ended, world.after) = (end.is_none(), end.map(|key| (position(&key), key)));

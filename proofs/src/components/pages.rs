@@ -8,16 +8,16 @@ mod tables;
 
 use super::System;
 use super::steps::{self, Sent};
+use crate::sorted::VecSet;
 use chainring_model::chain::msg::Request;
 use chainring_model::chain::{ChainActor, ChainState, Cursor, Key, Msg, Reads, Replica};
 use chainring_model::chain::{ReplicaState, Row, Timeouts, Timer, Transfer, View};
 use chainring_model::kv::{Op, OpId, Outcome};
 use chainring_model::shaping::{ChainShaping, Link, Network, Rule, Shaping};
 use chainring_model::store::{MapStore, Store};
-use chainring_model::{Intact, shipped::ChainActors, shipped::Feature};
+use chainring_model::{Without, shipped::ChainActors, shipped::Feature};
 use stateright::actor::{Envelope, Id};
 use stateright::{Model, Property};
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 type Disk = MapStore<Key, Row>;
@@ -76,7 +76,7 @@ impl Network for Unmeasured {
 struct World {
     states: [ChainState<Disk>; 2],
     shapings: [ChainShaping; 2],
-    to_learner: BTreeSet<Msg>,
+    to_learner: VecSet<Msg>,
     now: Duration,
     has_retried: bool,
     /// The number of pages that were sent before any was overdue.
@@ -91,8 +91,8 @@ enum Action {
     RetryAfter(Duration),
 }
 
-fn actor() -> ChainActor<Disk> {
-    let build = ChainActors::new(Timeouts::default(), 1, 1 << 20, Intact);
+fn actor() -> ChainActor<Disk, Without> {
+    let build = ChainActors::new(Timeouts::default(), 1, 1 << 20, Without(None));
     ChainActor::Replica(build.without(Feature::LeaseWhenAlone).replica().parts(1))
 }
 
@@ -141,7 +141,7 @@ impl World {
         self.pages += usize::from(matches!(msg, Msg::Rows(_)) && self.now.is_zero());
         match dst {
             TAIL => self.arrive((src, dst, msg)),
-            LEARNER => _ = self.to_learner.insert(msg),
+            LEARNER => self.to_learner.insert(msg),
             _ => {}
         }
     }

@@ -7,15 +7,15 @@
 
 use super::System;
 use super::steps::{self, Sent};
+use crate::sorted::VecSet;
 use chainring_model::kv::{Op, OpId, Outcome, Refusal};
 use chainring_model::ring::msg::{Accept, Invoke, Prepare};
 use chainring_model::ring::promises::{Arrival, Promises, Rule};
 use chainring_model::ring::{Floors, Gateway, Key, Msg, Node, RECENT, Ring, RingActor, RingState};
 use chainring_model::ring::{Row, Timeouts, Timer, View};
 use chainring_model::store::{MapStore, Store};
-use chainring_model::{Intact, shipped::RingActors};
+use chainring_model::{Without, shipped::RingActors};
 use stateright::{Model, Property};
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 type Disk = MapStore<Key, Row>;
@@ -43,7 +43,7 @@ struct Race(Option<Rule>);
 struct World {
     states: Vec<RingState<Disk>>,
     held: [Promises<Sent<Msg>>; 2],
-    requests: BTreeSet<Sent<Msg>>,
+    requests: VecSet<Sent<Msg>>,
     outcomes: Vec<Outcome>,
 }
 
@@ -53,8 +53,8 @@ enum Action {
     Retry(usize),
 }
 
-fn actor(id: usize) -> RingActor<Disk> {
-    let build = RingActors::new(Timeouts::default(), RECENT, Intact).attempts(2);
+fn actor(id: usize) -> RingActor<Disk, Without> {
+    let build = RingActors::new(Timeouts::default(), RECENT, Without(None)).attempts(2);
     match id {
         0..REPLICAS => RingActor::Node(build.node(None)),
         _ => RingActor::Gateway(build.gateway(vec![CLIENT.into()])),
@@ -108,7 +108,7 @@ impl Model for Race {
         };
         let (states, held) =
             ((0..CLIENT).map(start).collect(), GATEWAYS.map(|_| Promises::new(self.0)));
-        let mut world = World { states, held, requests: BTreeSet::new(), outcomes: Vec::new() };
+        let mut world = World { states, held, requests: VecSet::new(), outcomes: Vec::new() };
         for gateway in GATEWAYS {
             let id = OpId { gateway: gateway.into(), incarnation: 1, lane: 0, seq: 1 };
             world.send((

@@ -8,7 +8,8 @@
 use super::System;
 use super::steps::{self, Sent};
 use crate::machine::{self, single};
-use chainring_model::Intact;
+use crate::sorted::VecSet;
+use chainring_model::Without;
 use chainring_model::chain::msg::{Caught, Reply, Request, Resumed};
 use chainring_model::chain::{ChainActor, ChainState, Cursor, Key, Msg, Reads, Replica};
 use chainring_model::chain::{ReplicaState, Report, Row, Timeouts, Timer, Transfer, View};
@@ -17,7 +18,6 @@ use chainring_model::kv::{Op, OpId};
 use chainring_model::shipped::{ChainActors, Feature};
 use chainring_model::store::{MapStore, Store};
 use stateright::{Model, Property};
-use std::collections::BTreeSet;
 
 type Disk = MapStore<Key, Row>;
 
@@ -51,11 +51,11 @@ struct Resuming {
 #[derive(Clone, Debug, Hash)]
 struct World {
     states: [ChainState<Disk>; 2],
-    network: BTreeSet<Sent<Msg>>,
+    network: VecSet<Sent<Msg>>,
     is_ready: bool,
     has_copied_all: bool,
     /// What the old tail has stored and replied.
-    expected: (Option<Row>, BTreeSet<Msg>),
+    expected: (Option<Row>, VecSet<Msg>),
     has_wrong_reply: bool,
 }
 
@@ -67,8 +67,8 @@ enum Action {
     RemoveHead,
 }
 
-fn actor(copies: usize) -> ChainActor<Disk> {
-    let build = ChainActors::new(Timeouts::default(), copies, 1 << 20, Intact);
+fn actor(copies: usize) -> ChainActor<Disk, Without> {
+    let build = ChainActors::new(Timeouts::default(), copies, 1 << 20, Without(None));
     let off = [Feature::LeaseWhenAlone, Feature::Probes, Feature::Complaints, Feature::Backoff];
     let build = off.into_iter().fold(build.executing(machine::INTACT), ChainActors::without);
     ChainActor::Replica(build.replica().parts(1))
@@ -91,7 +91,7 @@ fn row(state: &ChainState<Disk>) -> Option<Row> {
 
 /// Lets a replica handle a message and sync. Returns what it sends to others.
 fn handle(
-    actor: &ChainActor<Disk>,
+    actor: &ChainActor<Disk, Without>,
     state: &mut ChainState<Disk>,
     sent: Sent<Msg>,
 ) -> Vec<Sent<Msg>> {
@@ -110,7 +110,7 @@ fn request(seq: u64, (op, is_batch): (Op, bool)) -> Msg {
 
 impl Resuming {
     fn start(&self, writes: [(Op, bool); WRITES as usize]) -> World {
-        let (mut empty, mut replies, mut disks) = (Disk::default(), BTreeSet::new(), Vec::new());
+        let (mut empty, mut replies, mut disks) = (Disk::default(), VecSet::new(), Vec::new());
         Replica::init(&mut empty, view(1, &[OLD_TAIL], true));
         let mut old = steps::start(&actor(1), OLD_TAIL, empty.clone());
         for (seq, write) in (1..).zip(writes) {

@@ -6,12 +6,12 @@
 
 use super::System;
 use super::steps::{self, Event};
+use crate::sorted::VecSet;
 use chainring_model::witness::{Ask, DiskHistory, Memory, Msg, RollbackDetector, STARTS, Start};
 use chainring_model::witness::{RollbackDetectorState, Timeouts, Timer, Verdict};
 use chainring_model::{Mechanism, Without};
 use stateright::actor::{Actor, Command, Id, Out};
 use stateright::{Model, Property};
-use std::collections::BTreeSet;
 
 type Detector = RollbackDetector<Without>;
 
@@ -44,7 +44,7 @@ type Records = Vec<u64>;
 #[derive(Clone, Debug, Hash)]
 struct World {
     node: RollbackDetectorState,
-    timers: BTreeSet<Timer>,
+    timers: VecSet<Timer>,
     records: Records,
     copy: Option<(Memory, Records)>,
     /// Each peer, and the longest disk that it has seen.
@@ -91,7 +91,7 @@ impl World {
         for command in out {
             match command {
                 Command::Send(dst, msg) => sent.push((dst, msg)),
-                Command::SetTimer(timer, _) => _ = self.timers.insert(timer),
+                Command::SetTimer(timer, _) => self.timers.insert(timer),
                 Command::CancelTimer(timer) => _ = self.timers.remove(&timer),
                 Command::Save(_) | Command::ChooseRandom(..) => {}
             }

@@ -6,7 +6,8 @@
 
 use super::System;
 use super::steps::{self, Sent};
-use chainring_model::Intact;
+use crate::sorted::VecSet;
+use chainring_model::Without;
 use chainring_model::chain::msg::{Reply, Request};
 use chainring_model::chain::snapshot::{BeforeWrite, Received, is_readable};
 use chainring_model::chain::{ChainActor, ChainState, Cursor, Key, Msg, Reads, Replica};
@@ -16,7 +17,6 @@ use chainring_model::kv::{Op, OpId};
 use chainring_model::shipped::{ChainActors, Feature};
 use chainring_model::store::{MapStore, Store};
 use stateright::{Model, Property};
-use std::collections::BTreeSet;
 
 type Disk = MapStore<Key, Row>;
 
@@ -71,7 +71,7 @@ enum Reader {
 struct World {
     view: View,
     states: [ChainState<Disk>; 3],
-    network: BTreeSet<Sent<Msg>>,
+    network: VecSet<Sent<Msg>>,
     has_written: bool,
     is_acknowledged: bool,
     reader: Reader,
@@ -90,8 +90,8 @@ enum Action {
     ReadAt(usize),
 }
 
-fn actor() -> ChainActor<Disk> {
-    let build = ChainActors::new(Timeouts::default(), 1, 1 << 20, Intact);
+fn actor() -> ChainActor<Disk, Without> {
+    let build = ChainActors::new(Timeouts::default(), 1, 1 << 20, Without(None));
     ChainActor::Replica(build.without(Feature::Probes).replica().parts(1))
 }
 
@@ -121,7 +121,7 @@ impl World {
                     _ = steps::deliver(&actor(), &mut self.states[dst], (src, dst, msg))
                 }
                 _ if src == dst => self.deliver((src, dst, msg)),
-                _ if dst < LEARNER => _ = self.network.insert((src, dst, msg)),
+                _ if dst < LEARNER => self.network.insert((src, dst, msg)),
                 _ => {}
             }
         }

@@ -6,6 +6,7 @@ use super::world::{MembershipModel, ProofStore, TableHistory, witness};
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::schedule::OUTSIDE;
+use chainring_commands::internal::cold;
 use chainring_model::Without;
 use chainring_model::membership::{Member, Msg, Timeouts, Timer};
 use stateright::actor::{ActorModelAction, Envelope, Id};
@@ -92,7 +93,7 @@ impl Setup {
             true if of == last => usize::from(*other) == 0,
             true => *other != last,
         };
-        self.ids().filter(knows).map(|other| (other, Self::node(other))).collect()
+        cold::map(self.ids().filter(knows).map(|other| (other, Self::node(other))))
     }
 
     /// Returns settings with minimal suspicion time and no repeated gossip.

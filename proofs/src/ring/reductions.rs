@@ -19,6 +19,7 @@ use crate::checker::checked::{ActionIn, Places};
 use crate::checker::intern::{Interned, Mix};
 use crate::checker::memo::Memo;
 use crate::checker::state::{Arrival, EnvelopeOf};
+use crate::sorted::insertion_sort;
 use chainring_model::coordinator;
 use chainring_model::coordinator::msg::Install;
 use chainring_model::prune::Prune;
@@ -278,7 +279,7 @@ impl Reductions {
         let mut order: Places = nodes.collect();
         for group in &self.symmetric {
             let mut sorted = Places::from_slice(group);
-            sorted.sort_by_key(|node| known[*node]);
+            insertion_sort(&mut sorted, |node| known[*node]);
             for (place, node) in group.iter().zip(sorted) {
                 order[*place] = node;
             }

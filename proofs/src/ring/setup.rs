@@ -12,13 +12,13 @@ use super::reached::Reached;
 use super::world::{DEFAULT_RECENT, EPOCH};
 use crate::checker::schedule::OUTSIDE;
 use crate::history::History;
+use chainring_commands::internal::cold;
 use chainring_model::coordinator::{self, View as _};
 use chainring_model::kv::{Key as ClientKey, Op, OpId, Value};
 use chainring_model::ring::msg::{Accept, Belong, Copies};
 use chainring_model::ring::place::position;
 use chainring_model::ring::{Ballot, Content, Copied, Floors, Msg, Register, Report, Ring, View};
 use stateright::actor::{Envelope, Id};
-use std::collections::BTreeMap;
 
 // Aliases kept for backward compatibility.
 pub use self::{CrashTargets as Mortal, InitialRegister as Planted, WriteProgress as How};
@@ -373,7 +373,7 @@ impl Setup {
         let names = (0_u32..).map(|name| ClientKey::from(name.to_string().as_str()));
         let before = names.filter(|key| position(key) < position(self.key.as_bytes()));
         let mut crowd: Vec<_> = before.take(count).collect();
-        crowd.sort_by_key(|key| position(key));
+        cold::sort_by_key(&mut crowd, |key| position(key));
         crowd
     }
 
@@ -631,7 +631,7 @@ impl Setup {
         let number =
             |value: Option<&str>| value.map_or(0, |value| value.parse().expect("a number"));
         let half_done = self.held().filter(|planted| planted.how == WriteProgress::HalfDone);
-        let half_done: BTreeMap<_, _> = half_done.map(|planted| (planted.n, planted)).collect();
+        let half_done = cold::map(half_done.map(|planted| (planted.n, planted)));
         half_done.into_values().fold(history, |history, planted| {
             let id = orphan_op_id(planted);
             let op = Op::Increment(number(planted.value) - number(newest));

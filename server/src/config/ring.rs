@@ -1,6 +1,7 @@
 //! A ring's settings: the table `[ring]`.
 
 use super::{Protocol, Settings, units};
+use chainring_commands::internal::cold;
 use chainring_model::ring::RECENT;
 use chainring_model::ring::place::{REPLICAS, TOKENS};
 use serde::{Deserialize, Serialize};
@@ -73,7 +74,7 @@ impl RingConfig {
             ("recent", recent.to_string()),
         ];
         let all = numbers.into_iter().chain([("on-quorum-loss", what)]);
-        all.map(|(name, value)| (name.to_string(), value)).collect()
+        cold::map(all.map(|(name, value)| (name.to_string(), value)))
     }
 
     /// Encodes the settings that all nodes must agree on.

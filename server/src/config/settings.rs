@@ -6,6 +6,7 @@
 //! also part of [`Cluster::wire_number`].
 
 use super::{Cluster, Protocol};
+use chainring_commands::internal::cold;
 use chainring_commands::shard_map::Hashing;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
@@ -55,7 +56,7 @@ impl Cluster {
         let copies = self
             .chains()
             .map(|chain| (of_chain(self, "min-copies", chain), self.copies(chain).to_string()));
-        times.into_iter().chain(copies).collect()
+        cold::map(times.into_iter().chain(copies))
     }
 }
 

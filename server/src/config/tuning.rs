@@ -4,6 +4,7 @@ use super::{
     Addresses, Cluster, ConfigError, File, Http, NodeConfig, Protocol, TimeoutsConfig, units,
 };
 use crate::resp::DEADLINE;
+use chainring_commands::internal::cold;
 use chainring_commands::limits::Memory;
 use chainring_commands::shard_map::Hashing;
 use serde::{Deserialize, Serialize};
@@ -87,10 +88,10 @@ impl Tuning {
             timeouts.map(toml::Spanned::into_inner).unwrap_or_default();
         let tables = node.into_iter().map(toml::Spanned::into_inner);
         let tables = tables.filter(|table| table.addresses != Addresses::of(table));
-        let addresses = tables.map(|table| (table.id, table.addresses)).collect();
+        let addresses = cold::map(tables.map(|table| (table.id, table.addresses)));
         let users = user.into_iter().map(toml::Spanned::into_inner);
         Ok(Tuning {
-            channels: users.filter_map(|user| Some((user.name, user.channels?))).collect(),
+            channels: cold::map(users.filter_map(|user| Some((user.name, user.channels?)))),
             deadline,
             busy,
             hash_tags: hash_tags.map(toml::Spanned::into_inner),

@@ -3,6 +3,7 @@
 use super::{Cluster, Document, NodeConfig, Tuning, UNRESOLVED};
 use crate::resp::{May, PasswordHash, User};
 use crate::status::me;
+use chainring_commands::internal::cold;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -120,16 +121,16 @@ impl Cluster {
     pub fn users_fingerprint(&self) -> String {
         let table = |user: &UserConfig| {
             let mut user = user.clone();
-            user.may.sort_unstable();
+            cold::sort(&mut user.may);
             user.may.dedup();
-            user.keys.iter_mut().for_each(|keys| keys.sort_unstable());
+            user.keys.iter_mut().for_each(|keys| cold::sort(keys));
             user.to_text()
         };
         let mut tables: Vec<_> = self.users.iter().map(table).collect();
         if tables.is_empty() {
             return String::new();
         }
-        tables.sort_unstable();
+        cold::sort(&mut tables);
         let digest = digest(&SHA256, tables.concat().as_bytes());
         digest.as_ref()[..4].iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
     }
@@ -140,7 +141,7 @@ impl Cluster {
         if channels.is_empty() {
             return users;
         }
-        channels.values_mut().for_each(|patterns| patterns.sort_unstable());
+        channels.values_mut().for_each(|patterns| cold::sort(patterns));
         let text = toml::to_string(&channels).unwrap_or_default();
         format!("{users}+{:08x}", xxh3_64(text.as_bytes()) as u32)
     }

@@ -1,6 +1,7 @@
 //! The zones of a cluster's nodes: groups of machines that may fail together.
 
 use super::{Cluster, Tuning};
+use chainring_commands::internal::cold;
 use chainring_model::coordinator::Zones;
 use std::collections::BTreeSet;
 
@@ -13,6 +14,6 @@ impl Cluster {
         let named: Vec<_> = named.collect::<Option<_>>().unwrap_or_default();
         let names = BTreeSet::from_iter(named.iter().map(|(_, name)| name));
         let number = |name| names.range::<&String, _>(..name).count() as u32;
-        named.iter().map(|(replica, name)| (*replica, number(name))).collect()
+        cold::map(named.iter().map(|(replica, name)| (*replica, number(name))))
     }
 }

@@ -5,6 +5,7 @@ use crate::config::{Cluster, Tuning};
 use crate::files;
 use crate::node::members::Membership;
 use crate::node::operate::Unapplied;
+use crate::tasks::spawn_blocking;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +31,7 @@ pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients:
         timer.tick().await;
         let file = path.clone();
         // A read error may be transient, so the next tick tries again.
-        let read = tokio::task::spawn_blocking(move || files::read_text(&file)).await;
+        let read = spawn_blocking(move || files::read_text(&file)).await;
         let text = match read {
             Ok(Ok(text)) => text,
             Ok(Err(error)) => {

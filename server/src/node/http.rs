@@ -18,6 +18,7 @@ use super::NodeError;
 use super::operate::{Context, Operate};
 use crate::config::Http;
 use crate::resp::{Histogram, ServerMetrics};
+use crate::tasks::SpawnBoxed;
 use peers::Peers;
 use ready::Readiness;
 use server::Response;
@@ -64,7 +65,8 @@ impl Port {
         if let Some((listener, address)) = listener.zip(address) {
             info!("the live page, metrics and health probes are at http://{address}/");
             let site = Arc::clone(&site);
-            tasks.spawn(server::serve(listener, move |path| respond(Arc::clone(&site), path)));
+            tasks
+                .spawn_boxed(server::serve(listener, move |path| respond(Arc::clone(&site), path)));
         }
         Ok(Port { address, syncs: Arc::default(), site, tasks })
     }
@@ -91,7 +93,7 @@ impl Port {
         let peers = Peers::new(Arc::clone(&source));
         let running = Arc::new(Running { source, peers, readiness: Readiness::default() });
         self.site.running.get_or_init(|| Arc::clone(&running));
-        self.tasks.spawn(async move {
+        self.tasks.spawn_boxed(async move {
             let Running { source, peers, .. } = &*running;
             tokio::join!(peers.run(messages), compare::run(source, peers, &node.slow));
         });

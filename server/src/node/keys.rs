@@ -1,6 +1,7 @@
 //! Reloads the cluster's key file while the node runs.
 
 use crate::config::{Cluster, KeysError};
+use crate::tasks::spawn_blocking;
 use chainring_runtime::transport::{Key, Transport};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -22,7 +23,7 @@ pub(super) async fn follow(cluster: Cluster, base: PathBuf, transport: Arc<OnceL
     loop {
         ticks.tick().await;
         let (cluster, base) = (cluster.clone(), base.clone());
-        let read = tokio::task::spawn_blocking(move || cluster.keys(&base)).await;
+        let read = spawn_blocking(move || cluster.keys(&base)).await;
         let (Ok(read), Some(transport)) = (read, transport.get()) else { continue };
         let error = read.as_ref().err().map(KeysError::to_string);
         if let Ok(keys) = read {

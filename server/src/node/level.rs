@@ -9,6 +9,7 @@
 use crate::config::{self, Settings};
 use crate::files;
 use crate::status::NodeHealth;
+use crate::tasks::spawn_blocking;
 use chainring_commands::Level;
 use chainring_runtime::codec;
 use chainring_runtime::disk::DiskError;
@@ -17,7 +18,6 @@ use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 
 /// Number of checks for which an unresponsive node may block a feature level upgrade before a
 /// warning is reported. The nodes of a new cluster need a moment to connect.

@@ -15,6 +15,8 @@ use crate::config::{Addresses, Changes, Cluster, NodeConfig, Tuning, UNRESOLVED}
 use crate::members::{Members, UNCONFIRMED};
 use crate::node::observe::Roster;
 use crate::status::NodeHealth;
+use crate::tasks::{SpawnBoxed, spawn_blocking};
+use chainring_commands::internal::cold;
 use chainring_commands::limits::Memory;
 use chainring_model::roster::Record;
 use chainring_runtime::transport::{AddressBook, Transport};
@@ -23,7 +25,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use tokio::sync::Notify;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 
 /// A callback that checks whether a node can be removed now, and returns the reason if it cannot.
 type RemovalCheck = Arc<dyn Fn(&NodeConfig) -> Result<(), String> + Send + Sync>;
@@ -144,9 +146,9 @@ impl Membership {
     pub fn run(self: &Arc<Self>, transport: &Arc<OnceLock<Transport>>) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         if self.cluster().sealed {
-            tasks.spawn(resolver::run(Arc::clone(self), Arc::clone(transport)));
-            tasks.spawn(gossip::answer(Arc::clone(self), Arc::clone(transport)));
-            tasks.spawn(gossip::ask(Arc::clone(self), Arc::clone(transport)));
+            tasks.spawn_boxed(resolver::run(Arc::clone(self), Arc::clone(transport)));
+            tasks.spawn_boxed(gossip::answer(Arc::clone(self), Arc::clone(transport)));
+            tasks.spawn_boxed(gossip::ask(Arc::clone(self), Arc::clone(transport)));
         }
         tasks
     }
@@ -368,7 +370,9 @@ fn comparable(cluster: &Cluster) -> Cluster {
     let mut cluster = cluster.clone();
     cluster.nodes.iter_mut().for_each(|node| (node.udp, node.resp) = (UNRESOLVED, UNRESOLVED));
     let first_chains = cluster.first_chains();
-    cluster.nodes.sort_by_key(|it| (it.joins || it.chain > first_chains).then_some(it.id));
+    cold::sort_by_key(&mut cluster.nodes, |it| {
+        (it.joins || it.chain > first_chains).then_some(it.id)
+    });
     cluster
 }
 

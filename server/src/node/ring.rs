@@ -11,6 +11,7 @@ use crate::config::{Cluster, NodeConfig};
 use crate::node::protocol::followers;
 use crate::node::protocol::{ActorConfig, ClientEvent, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
+use chainring_commands::internal::cold;
 use chainring_model::busy;
 use chainring_model::chain::Reads;
 use chainring_model::coordinator::Zones;
@@ -63,7 +64,8 @@ impl Protocol for RingProtocol {
             Role::Member => {
                 let seeds = cluster.nodes.iter();
                 let seeds = seeds.filter_map(|node| Some((node.member()?, node.replica())));
-                let (seeds, timeouts) = (seeds.collect(), membership::Timeouts::default());
+                let seeds = cold::map(seeds);
+                let timeouts = membership::Timeouts::default();
                 let coordinator = cluster.has_coordinators(1).then(|| node.coordinator_actor());
                 let member = Member::with(node.replica(), seeds, coordinator, timeouts, has());
                 RingActor::Member(member)

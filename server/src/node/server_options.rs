@@ -4,6 +4,7 @@ use super::{NodeError, descriptors};
 use crate::config::{Cluster, DoorConfig, NodeConfig, Tuning};
 use crate::node::operate::{Access, Unapplied};
 use crate::resp::{Authenticator, Limits, ServerOptions, Tls, TlsFiles};
+use crate::tasks::spawn_blocking;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -158,7 +159,7 @@ pub(super) async fn renew(tls: Tls, access: Arc<Access>) {
     loop {
         ticks.tick().await;
         let tls = tls.clone();
-        let Ok(renewed) = tokio::task::spawn_blocking(move || tls.renew()).await else { continue };
+        let Ok(renewed) = spawn_blocking(move || tls.renew()).await else { continue };
         if renewed == Ok(true) {
             info!("reloaded the TLS files; they apply to new connections");
         }

@@ -19,6 +19,7 @@ use super::client::{Client, Clients};
 use super::password::{Fingerprinter, one_per_cost};
 use super::users::{DEFAULT, Refusal, User};
 use crate::mutex::lock;
+use crate::tasks::spawn_blocking;
 use chainring_commands::Reply;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -298,7 +299,7 @@ impl Authenticator {
         };
         // Verification finishes and a failure is counted even if the client disconnects.
         let guard = self.clone();
-        let verified = tokio::task::spawn_blocking(move || {
+        let verified = spawn_blocking(move || {
             // Rejecting a password must take equally long for every user, whether the user has one
             // password or two.
             let are_two = guard.users().windows(2).any(|pair| pair[0].name() == pair[1].name());

@@ -8,6 +8,7 @@ use super::scope::Scope;
 use super::service::DynService;
 use super::words::number;
 use super::{Position, ScanPage, ring};
+use chainring_commands::internal::cold;
 use chainring_commands::shard_map::ShardMap;
 use chainring_commands::{Answer, Answers, RunWriter, list_start};
 use chainring_model::chain::Reads;
@@ -144,9 +145,9 @@ pub(super) async fn counts(mode: &Mode) -> Option<BTreeMap<String, [u64; 2]>> {
     let mut counts = BTreeMap::<String, [u64; 2]>::new();
     if let Mode::Ring(ring) = mode {
         let all = ring::counts(ring).await?.into_iter().enumerate();
-        return Some(
-            all.filter(|(_, it)| it[0] > 0).map(|(db, it)| (format!("db{db}"), it)).collect(),
-        );
+        return Some(cold::map(
+            all.filter(|(_, it)| it[0] > 0).map(|(db, it)| (format!("db{db}"), it)),
+        ));
     }
     for reply in of_each(mode.chains()?, (Scope::usual(mode), None), RunWriter::keyspace).await? {
         for (db, fields) in str::from_utf8(&reply).ok()?.lines().filter_map(|it| it.split_once(':'))

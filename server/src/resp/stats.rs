@@ -10,6 +10,7 @@ pub(crate) use latency::{Histogram, Latencies};
 pub(super) use slow_log::{SlowCommand, SlowLog, pack};
 
 use crate::mutex::lock;
+use chainring_commands::internal::cold;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, OnceLock};
@@ -115,7 +116,7 @@ impl Stats {
             failed: counters.failed.load(Relaxed),
         };
         let called = self.commands.iter().filter_map(OnceLock::get);
-        called.map(|counters| (counters.name.clone(), totals(counters))).collect()
+        cold::map(called.map(|counters| (counters.name.clone(), totals(counters))))
     }
 
     /// Counts an error reply under its first word.

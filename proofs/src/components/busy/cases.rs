@@ -10,7 +10,7 @@ use chainring_model::chain::{ChainActor, ChainState, Gateway, Msg, Nested, Reads
 use chainring_model::chain::{Report, Timeouts, Timer, View};
 use chainring_model::coordinator::{self, Ballot, Coordinator, Proposal, msg::Heartbeat};
 use chainring_model::kv::{Op, OpId};
-use chainring_model::{Intact, ring, shipped::ChainActors};
+use chainring_model::{Without, ring, shipped::ChainActors};
 use stateright::actor::Id;
 
 const COORDINATORS: [usize; 3] = [10, 11, 12];
@@ -83,8 +83,8 @@ fn view(coordinators: usize) -> View {
     View { learner: Some((3.into(), 1)), ..view }
 }
 
-fn build(copies: usize) -> ChainActors<Intact> {
-    ChainActors::new(Timeouts::default(), copies, 0, Intact)
+fn build(copies: usize) -> ChainActors<Without> {
+    ChainActors::new(Timeouts::default(), copies, 0, Without(None))
 }
 
 fn request(op: Op) -> Request {

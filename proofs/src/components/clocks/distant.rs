@@ -6,6 +6,7 @@
 
 use super::{MS, PROMPT, YEAR};
 use crate::components::{System, steps};
+use crate::sorted::insertion_sort;
 use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, Rule, State, Timekeeper};
 use stateright::actor::{Actor, Command, Id, Out};
 use stateright::{Model, Property};
@@ -100,7 +101,7 @@ impl Distant {
                 _ => {}
             }
         }
-        world.answers.sort_by_key(|(arrival, ..)| *arrival);
+        insertion_sort(&mut world.answers, |(arrival, ..)| *arrival);
     }
 
     fn start(&self, peers: usize, link: Link, clock: Micros) -> World {

@@ -1,10 +1,10 @@
 //! A chain as one copy of its rows, on which commands run atomically.
 
+use crate::sorted::VecMap;
 use chainring_commands::import_state::{ImportState, ROW};
 use chainring_commands::inputs::Inputs;
 use chainring_commands::limits::Limits;
 use chainring_commands::{Answer, Answers, Header, Level, MemoryRows, RunWriter, Table};
-use std::collections::BTreeMap;
 
 const TABLES: [Table; 3] = [Table::Strings, Table::Keys, Table::Parts];
 
@@ -13,7 +13,7 @@ const IGNORED: &[u8] = b"twx";
 
 #[derive(Clone, Debug, Default, Hash, PartialEq)]
 pub(super) struct Chain {
-    rows: BTreeMap<(usize, Vec<u8>), Vec<u8>>,
+    rows: VecMap<(usize, Vec<u8>), Vec<u8>>,
     /// The index of each entry. It only has to differ between those that create an object.
     pub index: u64,
 }
@@ -28,7 +28,7 @@ impl Chain {
             _ => run.command(0, words, false, 0),
         }
         let mut rows = MemoryRows::default();
-        for ((table, key), value) in &self.rows {
+        for ((table, key), value) in self.rows.iter() {
             rows.apply(0, &[(TABLES[*table], key[..].into(), Some(value[..].into()))]);
         }
         let done = Inputs::isolated(Level::NEWEST, Some(now * 1000), |inputs| {
@@ -37,10 +37,10 @@ impl Chain {
         for (table, key, value) in done.writes {
             let is_lost = table == Table::Parts && [IGNORED, lost].concat().contains(&key[0]);
             match value {
-                _ if is_lost => None,
+                _ if is_lost => {}
                 Some(value) => self.rows.insert((table as usize, key.to_vec()), value.to_vec()),
-                None => self.rows.remove(&(table as usize, key.to_vec())),
-            };
+                None => _ = self.rows.remove(&(table as usize, key.to_vec())),
+            }
         }
         match Answers::new(&done.replies[0]).next() {
             Some(Answer::Reply(reply)) => String::from_utf8_lossy(reply).into(),

@@ -1,12 +1,12 @@
 //! A chain as one copy of its rows, on which commands and the steps of moves run atomically.
 
+use crate::sorted::VecMap;
 use chainring_commands::inputs::Inputs;
 use chainring_commands::limits::Limits;
 use chainring_commands::move_state::step::{Report, Step};
 use chainring_commands::move_state::{Route, Status};
 use chainring_commands::shard_map::Base;
 use chainring_commands::{Answer, Answers, Header, Level, MemoryRows, RunWriter, Table};
-use std::collections::BTreeMap;
 
 const TABLES: [Table; 3] = [Table::Strings, Table::Keys, Table::Parts];
 
@@ -37,12 +37,12 @@ pub(super) struct Chain {
 #[derive(Clone, Debug, Hash, PartialEq)]
 struct Rows {
     chain: u32,
-    all: BTreeMap<(usize, Vec<u8>), Vec<u8>>,
+    all: VecMap<(usize, Vec<u8>), Vec<u8>>,
 }
 
 impl Chain {
     pub fn new(chain: u32) -> Chain {
-        let mut rows = Rows { chain, all: BTreeMap::new() };
+        let mut rows = Rows { chain, all: VecMap::new() };
         Chain { status: rows.take(&Step::Status, Fault::default()).status, rows }
     }
 
@@ -88,7 +88,7 @@ impl Rows {
         header.route = Some(Route { number, chain: self.chain, base: Base::ONE });
         let (mut run, mut rows) = (RunWriter::new(&header), MemoryRows::default());
         write(&mut run);
-        for ((table, key), value) in &self.all {
+        for ((table, key), value) in self.all.iter() {
             if *table != Table::Parts as usize || !fault.hidden.contains(&key[0]) {
                 rows.apply(0, &[(TABLES[*table], key[..].into(), Some(value[..].into()))]);
             }
@@ -102,10 +102,10 @@ impl Rows {
                 _ => value.is_none() && fault.keeps_key,
             };
             match value {
-                _ if is_lost => None,
+                _ if is_lost => {}
                 Some(value) => self.all.insert((table as usize, key.to_vec()), value.to_vec()),
-                None => self.all.remove(&(table as usize, key.to_vec())),
-            };
+                None => _ = self.all.remove(&(table as usize, key.to_vec())),
+            }
         }
         done.replies.swap_remove(0).to_vec()
     }

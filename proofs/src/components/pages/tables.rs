@@ -8,6 +8,7 @@ use super::{GATEWAY, LEARNER, TAIL};
 use crate::chain::world::ProofStore;
 use crate::components::System;
 use crate::components::steps::{self, Sent};
+use crate::sorted::VecSet;
 use chainring_model::chain::msg::Request;
 use chainring_model::chain::{ChainActor, ChainState, Cursor, Key, Msg, Reads, Replica};
 use chainring_model::chain::{ReplicaState, Row, Timeouts, Timer, Transfer, View};
@@ -17,7 +18,6 @@ use chainring_model::shipped::{ChainActors, Feature};
 use chainring_model::store::Store;
 use chainring_model::{Mechanism, Without};
 use stateright::{Model, Property};
-use std::collections::BTreeSet;
 
 const SAME: &str = "a learner that has caught up has every row and the count";
 const GOES_ON: &str = "a copy has no dead end";
@@ -92,7 +92,7 @@ struct Tables(Without);
 struct World {
     workload: usize,
     states: [ChainState<ProofStore>; 2],
-    to_learner: BTreeSet<Msg>,
+    to_learner: VecSet<Msg>,
     writes: usize,
 }
 
@@ -139,7 +139,7 @@ impl Tables {
     fn send(&self, world: &mut World, all: Vec<Sent<Msg>>) {
         for sent in all {
             match (sent.0, sent.1) {
-                (TAIL, LEARNER) => _ = world.to_learner.insert(sent.2),
+                (TAIL, LEARNER) => world.to_learner.insert(sent.2),
                 (_, TAIL | LEARNER) => self.handle(world, sent),
                 _ => {}
             }
@@ -181,7 +181,7 @@ impl Tables {
         }
         let states = [(TAIL, tail), (LEARNER, learner)];
         let states = states.map(|(id, disk)| steps::start(&self.actor(workload), id, disk));
-        let mut world = World { workload, states, to_learner: BTreeSet::new(), writes: 0 };
+        let mut world = World { workload, states, to_learner: VecSet::new(), writes: 0 };
         // The learner deletes one old row each time.
         for _ in 0..20 {
             if world.to_learner.is_empty() {

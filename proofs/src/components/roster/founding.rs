@@ -3,6 +3,7 @@
 //! client writes once.
 
 use super::{List, System};
+use chainring_commands::internal::cold;
 use chainring_model::roster::{Record, Standing, standing};
 use stateright::{Model, Property};
 use std::collections::BTreeMap;
@@ -40,7 +41,7 @@ impl Node {
         let mut list = List::of_file(3);
         list.nodes[number].store = Some(store);
         let peers = (0..3).filter(|peer| *peer != number as u32);
-        let records = peers.map(|peer| (peer, Record::Missing)).collect();
+        let records = cold::map(peers.map(|peer| (peer, Record::Missing)));
         Node { store, is_confirmed: false, has_write: false, list, records }
     }
 

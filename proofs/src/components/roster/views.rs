@@ -5,6 +5,7 @@
 //! it. In each state, any nodes may be silent, and an operator may name any node.
 
 use super::{Set, System, each, ids};
+use chainring_commands::internal::cold;
 use chainring_model::coordinator::{self, View as _};
 use chainring_model::roster::{Replicated, against_removal, may_recover};
 use chainring_model::{chain, ring};
@@ -104,7 +105,7 @@ impl Protocol for chain::View {
 
     fn reports(&self, cause: Cause) -> BTreeMap<Id, chain::Report> {
         let (epoch, tail) = (self.epoch, self.chain[self.chain.len() - 1]);
-        BTreeMap::from_iter(match cause {
+        cold::map(match cause {
             Cause::ForceRemove(lost) if set(&self.chain) == lost => each(Self::ALL & !lost)
                 .next()
                 .map(|it| (it.into(), chain::Report::BeginAnew { epoch })),
@@ -153,18 +154,18 @@ impl Protocol for ring::View {
     fn reports(&self, cause: Cause) -> BTreeMap<Id, ring::Report> {
         let (epoch, [detector, operator]) = (self.epoch, [0, 1].map(Id::from));
         let gone = |nodes| (detector, ring::Report::Members { gone: ids(nodes) });
-        match cause {
-            Cause::Fail(nodes) => [gone(nodes)].into(),
+        cold::map(match cause {
+            Cause::Fail(nodes) => vec![gone(nodes)],
             Cause::ForceRemove(nodes) => {
-                [gone(nodes), (operator, ring::Report::Reform { epoch, lost: ids(nodes) })].into()
+                vec![gone(nodes), (operator, ring::Report::Reform { epoch, lost: ids(nodes) })]
             }
-            Cause::Join(node) => [(node.into(), ring::Report::Join)].into(),
-            Cause::Leave(node) => [(node.into(), ring::Report::Leave)].into(),
+            Cause::Join(node) => vec![(node.into(), ring::Report::Join)],
+            Cause::Leave(node) => vec![(node.into(), ring::Report::Leave)],
             Cause::Copied => each(Self::ALL)
                 .map(|node| (node.into(), ring::Report::Stabilized { epoch }))
                 .collect(),
-            Cause::Coordinators(_) => BTreeMap::new(),
-        }
+            Cause::Coordinators(_) => Vec::new(),
+        })
     }
 
     fn writes(&self) -> Vec<Write> {

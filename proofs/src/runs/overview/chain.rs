@@ -3,6 +3,7 @@
 use super::{LogEntry, Node, Overview, holding, listed};
 use crate::chain::world::{Member, System, believed, coordinators, members, newest};
 use crate::picture::spelled;
+use chainring_commands::internal::cold;
 use chainring_model::chain::{Key, Row, View};
 use chainring_model::kv::Table;
 use chainring_model::store::Store;
@@ -13,7 +14,9 @@ pub(crate) fn of_chain(system: &System, names: &[String]) -> Option<Overview> {
     let view = newest(system)?;
     let mut disks = members(system).to_vec();
     let order: Vec<_> = view.chain.iter().copied().chain(view.learner()).collect();
-    disks.sort_by_key(|it| order.iter().position(|id| *id == it.id).unwrap_or(usize::MAX));
+    cold::sort_by_key(&mut disks, |it| {
+        order.iter().position(|id| *id == it.id).unwrap_or(usize::MAX)
+    });
     let suspicious = coordinators(system).filter(|(_, state)| !state.suspects.is_empty());
     let others = suspicious.map(|(id, state)| {
         (listed([id], names), format!("suspects {}", listed(state.suspects.iter().copied(), names)))

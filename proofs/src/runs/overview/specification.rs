@@ -1,6 +1,7 @@
 //! The overview of a state of a specification itself.
 
 use super::{LogEntry, Node, Overview, holding};
+use chainring_commands::internal::cold;
 use chainring_spec::logic::Logic;
 use chainring_spec::{Snapshot, chain, purge, ring};
 
@@ -65,7 +66,7 @@ fn of_chain(state: &chain::State, mut nodes: Vec<Node>) -> Overview {
         keep_numbers(node, &OF_CHAIN);
     }
     let mut placed: Vec<_> = state.each::<chain::Node>().zip(nodes).collect();
-    placed.sort_by_key(|(id, it)| {
+    cold::sort_by_key(&mut placed, |(id, it)| {
         (!it.is_replica, it.role != "learner", state.position[(state.newest, *id)])
     });
     let nodes: Vec<_> = placed.into_iter().map(|(_, node)| node).collect();

@@ -5,6 +5,7 @@ use super::source::{Fields, Source};
 use crate::mutex::lock;
 use crate::node::operate::{Measurements, SlowMembers};
 use crate::status::MeasuredLink;
+use chainring_commands::internal::cold;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Mutex;
 use std::time::Duration;
@@ -51,7 +52,7 @@ fn collect(source: &Source, peers: &Peers) -> BTreeMap<u32, Measurements> {
         let peer = peer.filter(|peer| peer.heard.is_some_and(|at| at.elapsed() < MAX_AGE));
         Some((member, measurements(place, if member == id { &own } else { &peer?.fields })))
     };
-    members.enumerate().filter_map(measured).collect()
+    cold::map(members.enumerate().filter_map(measured))
 }
 
 fn measurements(place: usize, fields: &Fields) -> Measurements {

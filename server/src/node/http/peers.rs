@@ -10,6 +10,7 @@ use crate::config::NodeConfig;
 use crate::node::topics::{FIGURES, Listener};
 use crate::resp::Latencies;
 use crate::status::MeasuredLink;
+use chainring_commands::internal::cold;
 use chainring_runtime::codec;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -174,7 +175,7 @@ impl Peers {
         let links = rest.into_iter().filter(|(name, _)| name.starts_with(MeasuredLink::FIELD));
         let fields = shown.into_iter().chain(links.take(LINKS));
         let cut = |(name, text): (_, String)| (name, text.chars().take(FIELD_CHARS).collect());
-        let mut answer: Fields = fields.map(cut).collect();
+        let mut answer: Fields = cold::map(fields.map(cut));
         own.update_rates(&self.source);
         answer.extend(own.rates.clone());
         own.answer = Some((Instant::now(), answer.clone()));

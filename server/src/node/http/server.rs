@@ -3,6 +3,7 @@
 //!
 //! The size of a request, the life of a connection and the number of connections are bounded.
 
+use crate::tasks::SpawnBoxed;
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::io;
@@ -104,7 +105,7 @@ pub(super) async fn serve<R>(
         }
         let exchange = timeout(LIFETIME, exchange(stream, hosts.clone(), respond.clone()));
         // Ignore errors, which only mean that the client disconnected or timed out.
-        open.push_back(tasks.spawn(async { drop(exchange.await) }));
+        open.push_back(tasks.spawn_boxed(async { drop(exchange.await) }));
         // Yield so that an evicted connection releases its file descriptor and the new task runs.
         tokio::task::yield_now().await;
     }

@@ -4,6 +4,7 @@ use crate::config::NodeConfig;
 use crate::node::observe::SeenView;
 use crate::node::operate::{Context, Operate};
 use crate::resp::{Histogram, ServerMetrics};
+use chainring_commands::internal::cold;
 use chainring_runtime::driver::Outbox;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -58,7 +59,7 @@ impl<P: Operate> NodeInfo for Context<P> {
     }
 
     fn fields(&self) -> Fields {
-        self.sections().into_iter().flat_map(|(_, lines)| lines).collect()
+        cold::map(self.sections().into_iter().flat_map(|(_, lines)| lines))
     }
 
     fn nodes(&self) -> Vec<(u32, u32)> {
@@ -78,7 +79,7 @@ impl<P: Operate> NodeInfo for Context<P> {
     fn owners(&self, positions: u64) -> Vec<u32> {
         let replicas = P::owners(self, positions);
         let nodes: BTreeMap<_, _> =
-            self.with_roster(|it| it.nodes.iter().map(|node| (node.replica(), node.id)).collect());
+            self.with_roster(|it| cold::map(it.nodes.iter().map(|it| (it.replica(), it.id))));
         replicas.iter().map(|replica| nodes.get(replica).copied().unwrap_or(0)).collect()
     }
 

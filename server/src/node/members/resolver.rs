@@ -6,13 +6,14 @@
 use super::Membership;
 use crate::address::Address;
 use crate::config::{Cluster, NodeConfig, Tuning};
+use crate::tasks::spawn_blocking;
 use chainring_runtime::transport::Transport;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 /// Interval between DNS lookups for an unresponsive peer.

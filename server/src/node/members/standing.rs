@@ -5,6 +5,7 @@ use super::Membership;
 use crate::config::OTHER_CHAINS;
 use crate::members::{Members, UNCONFIRMED};
 use crate::status::me;
+use chainring_commands::internal::cold;
 use chainring_model::roster::{Record, Standing, standing};
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -79,7 +80,7 @@ impl Membership {
         let peers = cluster.nodes.iter().map(|node| node.id).filter(|id| *id != self.own.id);
         let record = |id| (id, state.records.get(&id).copied().unwrap_or(Record::Missing));
         let is_removed = state.known.has_forgotten(&self.own);
-        standing(is_removed, state.is_confirmed, &peers.map(record).collect())
+        standing(is_removed, state.is_confirmed, &cold::map(peers.map(record)))
     }
 
     fn confirm(&self) -> Result<(), String> {

@@ -12,6 +12,7 @@ use crate::node::round_trips::RoundTrips;
 use crate::node::time::{Time, monotonic};
 use crate::node::topics::{CLOCKS, Listener};
 use crate::status::NodeHealth;
+use chainring_commands::internal::cold;
 use chainring_model::clocks::{Interval, Micros, Msg, State, Timekeeper};
 use chainring_model::coordinator::View as _;
 use chainring_model::shaping::Network;
@@ -156,7 +157,9 @@ impl<P: Operate> Context<P> {
                 // To bound the cost, compare clocks only with the next few members in node number
                 // order.
                 let members = view.members();
-                nodes.sort_by_key(|it| (!members.contains(&it.1), it.0.wrapping_sub(own.id)));
+                cold::sort_by_key(&mut nodes, |it| {
+                    (!members.contains(&it.1), it.0.wrapping_sub(own.id))
+                });
                 nodes.truncate(PANEL);
                 (members.len().min(PANEL), members.iter().eq([&own.replica()]))
             }

@@ -5,6 +5,7 @@ use super::{Context, Operate};
 use crate::mutex::lock;
 use crate::node::protocol::Role;
 use crate::status::{MeasuredLink, NodeHealth, number};
+use chainring_commands::internal::cold;
 use chainring_runtime::store::{DATA, FORMAT};
 use chainring_runtime::transport::WIRE_VERSION;
 use serde::Serialize;
@@ -62,7 +63,7 @@ impl<P: Operate> Context<P> {
             })
         });
         let mut links: Vec<_> = links.collect();
-        links.sort_by_key(|link| link.node);
+        cold::sort_by_key(&mut links, |link| link.node);
         links
     }
 

@@ -5,6 +5,7 @@
 use super::{Context, Operate};
 use crate::config::Settings;
 use crate::status::{DifferenceStatus, LinkStatus};
+use chainring_commands::internal::cold;
 use chainring_model::coordinator::View as _;
 use chainring_runtime::codec;
 use chainring_runtime::transport::{LONGEST_GREETING, Transport, Trouble, Troubled};
@@ -132,7 +133,9 @@ impl<P: Operate> Context<P> {
             .iter()
             .filter_map(|(at, greeting)| Some(differences(self.node_at(*at)?, &here, greeting)));
         let mut reported: Vec<_> = reported.flatten().collect();
-        reported.sort_by(|one, other| (one.node, &one.setting).cmp(&(other.node, &other.setting)));
+        cold::sort_by(&mut reported, |one, other| {
+            (one.node, &one.setting).cmp(&(other.node, &other.setting))
+        });
         reported
     }
 

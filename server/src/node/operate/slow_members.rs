@@ -5,6 +5,7 @@
 //! distant, and a distant member's neighbours are not named with it.
 
 use crate::status::{MeasuredLink, NodeHealth};
+use chainring_commands::internal::cold;
 use std::collections::BTreeMap;
 
 /// How many times worse than the rest a member has to be.
@@ -41,7 +42,7 @@ impl SlowMembers {
             let before = self.found.get(member).map_or(0, |(times, _)| *times);
             Some((*member, (REPEATS.min(before + 1), why_slow(*member, all)?)))
         });
-        self.found = found.collect();
+        self.found = cold::map(found);
     }
 
     /// Adds the slow members to the health of node `own`, and a warning if it is one of them.

@@ -3,6 +3,7 @@
 //!
 //! [ignores]: chainring_model::witness::Witness::ignored
 
+use chainring_commands::internal::cold;
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -38,7 +39,7 @@ impl PeerFilter {
             let peer = Arc::<Peer>::default();
             actors.map(move |actor| (actor, Arc::clone(&peer)))
         });
-        PeerFilter(actors.collect())
+        PeerFilter(cold::map(actors))
     }
 
     /// Replaces the set of ignored peers. `witnesses` holds the ids of their rollback detectors.

@@ -5,6 +5,7 @@ use crate::resp::executor::Executor;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
 use crate::resp::words::{NOT_AN_INTEGER, SYNTAX};
+use crate::tasks::spawn_blocking;
 use chainring_commands::Reply;
 use chainring_commands::move_state::step::Step;
 use chainring_commands::move_state::{ChainsStatus, Mode, Outcome, Role, Status};
@@ -159,7 +160,7 @@ fn order(call: &mut Call<'_>) -> CommandResult {
 async fn place(executor: &Executor, wish: Wish) -> Option<Reply> {
     let all: Vec<Status> = executor.statuses(0).await.into_iter().collect::<Option<_>>()?;
     // Working out a map of many rules takes a while.
-    let step = match tokio::task::spawn_blocking(move || wish.order(&all)).await.ok()? {
+    let step = match spawn_blocking(move || wish.order(&all)).await.ok()? {
         Ok(step) => step,
         Err(why) => return Some(Reply::Error(why.into())),
     };

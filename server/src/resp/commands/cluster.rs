@@ -24,6 +24,7 @@ use crate::resp::executor::Executor;
 use crate::resp::syntax::{Argument, Kind, map};
 use crate::resp::words::check_length;
 use chainring_commands::Reply;
+use chainring_commands::internal::cold;
 use chainring_commands::limits::KEY_BYTES;
 use chainring_commands::shard_map::{SLOTS as SLOT_COUNT, slot};
 use std::collections::BTreeMap;
@@ -165,7 +166,7 @@ impl Nodes {
         let served = self.shards.iter().filter(|shard| !shard.nodes.is_empty());
         let mut ranges =
             Vec::from_iter(served.flat_map(|it| it.slots.iter().map(move |range| (range, it))));
-        ranges.sort_by_key(|(range, _)| **range);
+        cold::sort_by_key(&mut ranges, |(range, _)| **range);
         let entry = |(range, shard): (_, &Shard)| {
             Reply::Array(ends(range).into_iter().chain(shard.nodes.iter().map(node)).collect())
         };
@@ -235,7 +236,7 @@ impl Nodes {
 /// Makes one shard of all live nodes.
 fn single(live: Vec<(u32, Address)>) -> Shard {
     let mut nodes = Vec::from_iter(live.into_iter().map(|(_, address)| address));
-    nodes.sort_unstable();
+    cold::sort(&mut nodes);
     Shard { slots: vec![(0, SLOT_COUNT - 1)], nodes }
 }
 

@@ -22,6 +22,7 @@ use crate::resp::syntax::{Argument, Kind};
 use crate::resp::topic::Topic;
 use crate::resp::users::Rights;
 use crate::resp::words::pattern;
+use crate::tasks::SpawnBoxed;
 use chainring_commands::Reply;
 use chainring_commands::channel::{SENTINEL_EVENTS, is_reserved};
 use std::sync::Arc;
@@ -271,7 +272,7 @@ fn listen_or_close_later(call: &mut Call<'_>, executor: &Executor) {
     }
     let (executor, client, limit) =
         (executor.clone(), Arc::clone(call.client), call.service.deadline());
-    call.settings.subscriptions.closer.insert(JoinSet::new()).spawn(async move {
+    call.settings.subscriptions.closer.insert(JoinSet::new()).spawn_boxed(async move {
         while !executor.await_live_chains(limit).await {
             sleep(POLL_INTERVAL).await;
         }

@@ -6,12 +6,13 @@
 use super::{Executor, Request, lacks_time};
 use crate::resp::Failure;
 use crate::resp::backend::{ReadSnapshot, RunResult, TooOld, encoded};
+use crate::tasks::spawn_blocking;
 use chainring_commands::{Answer, Answers, RunWriter};
 use chainring_model::chain::Reads;
 use chainring_model::chain::snapshot::BeforeWrite;
 use futures_util::FutureExt;
 use std::time::Duration;
-use tokio::task::{JoinError, spawn_blocking};
+use tokio::task::JoinError;
 
 /// How long a read waits for the node's replica to catch up.
 const CATCH_UP: Duration = Duration::from_secs(2);

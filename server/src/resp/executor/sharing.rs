@@ -10,6 +10,7 @@ use crate::resp::backend::Failure;
 use crate::resp::peers::calls::{FEW_TRIES, Network, PAUSE, Packet, Request, Response, TRIES};
 use crate::resp::peers::scripts::Scripts;
 use crate::resp::peers::updates::{Arrival, Change};
+use crate::tasks::SpawnBoxed;
 use chainring_commands::limits::ENTRY_BYTES;
 use chainring_model::kv::{Key, Value};
 use chainring_runtime::codec::decode_message;
@@ -45,12 +46,12 @@ impl Executor {
     ) {
         _ = self.0.calls.network.set(network);
         self.updates().set_nodes(&self.0.calls.others(None));
-        tasks.spawn(self.clone().serve(inbox));
-        tasks.spawn(self.clone().update_all());
-        tasks.spawn(self.clone().relay());
-        tasks.spawn(self.clone().exchange_wake_ups());
+        tasks.spawn_boxed(self.clone().serve(inbox));
+        tasks.spawn_boxed(self.clone().update_all());
+        tasks.spawn_boxed(self.clone().relay());
+        tasks.spawn_boxed(self.clone().exchange_wake_ups());
         let this = self.clone();
-        tasks.spawn(async move {
+        tasks.spawn_boxed(async move {
             _ = timeout(START, this.catch_up(&|| false)).await;
             this.events().subscribers.start_counting();
         });
@@ -115,7 +116,7 @@ impl Executor {
             senders.into_iter().filter(|it| !nodes.contains(it)).for_each(|it| self.forget(it));
             let heartbeat = HEARTBEAT * nodes.len().div_ceil(10) as u32;
             for node in nodes {
-                let start = || tasks.spawn(self.clone().update(node, heartbeat));
+                let start = || tasks.spawn_boxed(self.clone().update(node, heartbeat));
                 running.entry(node).or_insert_with(start);
             }
             sleep(2 * PAUSE).await;

@@ -9,6 +9,7 @@ use crate::node::observe::ActorStatus;
 use crate::node::operate::{AuditLink, Context};
 use crate::node::protocol::Role;
 use crate::status::{NodeHealth, me};
+use crate::tasks::spawn_blocking;
 use chainring_model::chain::audit::{self, Auditor, AuditorState, Finding};
 use chainring_model::chain::{Key, Msg, View};
 use chainring_model::extension::{Extension, Packet};
@@ -19,7 +20,6 @@ use stateright::actor::{Actor, Id, Out};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 /// Minimum duration of an audit round.

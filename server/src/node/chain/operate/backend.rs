@@ -7,6 +7,8 @@ use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::session::batches::gather;
 use crate::resp::{Backend, BackupSnapshot, Events, Executor, ReadSnapshot};
+use crate::tasks::SpawnBoxed;
+use chainring_commands::internal::cold;
 use chainring_commands::limits::Limits;
 use chainring_commands::shard_map::Base;
 use chainring_commands::{Level, long_string_len, read_with};
@@ -48,7 +50,10 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     let (queues, mut batchers): (_, Vec<_>) = (context.clients.iter())
         .map(|client| {
             let (runs, gathered) = mpsc::unbounded_channel();
-            (runs, tasks.spawn(gather(client.clone(), gathered, Arc::clone(&context.activity))))
+            (
+                runs,
+                tasks.spawn_boxed(gather(client.clone(), gathered, Arc::clone(&context.activity))),
+            )
         })
         .unzip();
     let node = Node { context: Arc::clone(context) };
@@ -73,10 +78,10 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     });
     let executor = Executor::new(node.clone(), queues, Arc::clone(&events));
     _ = context.inputs.receivers.set(events.receivers());
-    tasks.spawn(sweep(node.clone(), executor.clone(), was_large));
-    tasks.spawn(executor.clone().answer_census());
-    tasks.spawn(executor.clone().watch_chains());
-    tasks.spawn(async move {
+    tasks.spawn_boxed(sweep(node.clone(), executor.clone(), was_large));
+    tasks.spawn_boxed(executor.clone().answer_census());
+    tasks.spawn_boxed(executor.clone().watch_chains());
+    tasks.spawn_boxed(async move {
         let mut look = interval(POLL_INTERVAL);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -143,7 +148,7 @@ impl Backend for Node {
 
     fn nodes(&self) -> BTreeMap<u32, usize> {
         let chain = |node: &NodeConfig| (node.id, node.chain as usize - 1);
-        self.context.with_roster(|cluster| cluster.nodes.iter().map(chain).collect())
+        self.context.with_roster(|cluster| cold::map(cluster.nodes.iter().map(chain)))
     }
 
     fn wants_cluster_mode(&self) -> bool {

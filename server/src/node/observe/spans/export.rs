@@ -5,8 +5,8 @@
 
 use super::Span;
 use crate::config::Otlp;
+use chainring_commands::internal::cold;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::env;
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -119,7 +119,7 @@ fn resource(cluster: u64, node: u32) -> Value {
         ("service.instance.id", node.to_string()),
         ("service.version", env!("CARGO_PKG_VERSION").to_string()),
     ];
-    let mut all = BTreeMap::from(defaults.map(|(key, text)| (key.to_string(), text)));
+    let mut all = cold::map(defaults.map(|(key, text)| (key.to_string(), text)));
     all.extend(pairs("OTEL_RESOURCE_ATTRIBUTES"));
     let name = env::var("OTEL_SERVICE_NAME").ok().filter(|name| !name.is_empty());
     all.extend(name.map(|name| ("service.name".to_string(), name)));

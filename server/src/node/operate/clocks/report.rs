@@ -1,5 +1,6 @@
 //! Tells the operator which clocks are wrong.
 
+use chainring_commands::internal::cold;
 use chainring_model::clocks::{Interval, MARGIN, Micros, PRECISION};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,7 +24,7 @@ impl Report {
     ) -> Self {
         let (right, bound) = agreed.map_or((own, PRECISION), |agreed| (agreed, MARGIN));
         let ahead = clocks.map(|(node, clock)| (node, clock.ahead_of(right)));
-        let wrong = ahead.filter(|(_, ahead)| ahead.saturating_abs() > bound).collect();
+        let wrong = cold::map(ahead.filter(|(_, ahead)| ahead.saturating_abs() > bound));
         Report { has_time: agreed.is_some(), wrong }
     }
 

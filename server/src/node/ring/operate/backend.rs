@@ -8,6 +8,7 @@ use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
 use crate::resp::{Backend, Executor, Position, Registers, Stored};
+use crate::tasks::SpawnBoxed;
 use chainring_commands::Level;
 use chainring_commands::limits::Limits;
 use chainring_commands::shard_map::Base;
@@ -36,13 +37,13 @@ struct Node {
 pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()>) -> Executor {
     let (runs, gathered) = mpsc::unbounded_channel();
     let (keyless, of_keyless) = mpsc::unbounded_channel();
-    tasks.spawn(super::keyless::execute_all(Arc::clone(&context.inputs), of_keyless));
+    tasks.spawn_boxed(super::keyless::execute_all(Arc::clone(&context.inputs), of_keyless));
     context.inputs.sizes.get_or_init(|| Arc::clone(context.registry.sizes()));
     let unknown = UnknownSizes::new(Arc::clone(context));
     let groups = Groups::new(Arc::clone(context));
-    tasks.spawn(gather(context.clients[0].clone(), gathered, keyless, unknown, groups));
+    tasks.spawn_boxed(gather(context.clients[0].clone(), gathered, keyless, unknown, groups));
     let ring = Executor::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
-    tasks.spawn(delete_due_keys(Arc::clone(context), ring.clone()));
+    tasks.spawn_boxed(delete_due_keys(Arc::clone(context), ring.clone()));
     ring
 }
 

@@ -2,11 +2,11 @@
 
 use crate::node::inputs::InputSource;
 use crate::resp::Run;
+use crate::tasks::spawn_blocking;
 use chainring_commands::register::Register;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::task::spawn_blocking;
 
 /// A run that takes longer than this may have used much memory.
 const LONG: Duration = Duration::from_millis(5);
