@@ -9,14 +9,17 @@ use redis::Commands;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+/// The models that it searches. They are small enough for an unoptimized program.
+const MODELS: [&str; 3] = ["chain-new-head", "batch-sync", "change-only"];
+
 /// How many keys the demonstration writes.
 const KEYS: usize = 300;
 
 /// Checks the chain, starts a cluster in a temporary directory, writes, reads everywhere, kills a
 /// node, brings it back, and shows that nothing was lost.
 pub fn run() -> Result<ExitCode, String> {
-    say!("1. Checking the replica code exhaustively: batches, view changes and a crash.");
-    for name in ["chain-shipped", "chain-views-crash", "change-only"] {
+    say!("1. Checking the replica code exhaustively: a failover, crashes and new coordinators.");
+    for name in MODELS {
         let entry = catalogue::find(name).ok_or("the catalogue lacks a model of the demo")?;
         let report = entry.run(None, &Options::default());
         if !report.stands() {

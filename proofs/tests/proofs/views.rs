@@ -3,8 +3,9 @@
 use chainring_model::Without;
 use chainring_model::chain::{ChainState, Reads};
 use chainring_model::kv::Op;
+use chainring_proofs::catalogue;
 use chainring_proofs::chain::world::{ProofActor, ProofStore};
-use chainring_proofs::chain::{Client, CrashTargets, Setup};
+use chainring_proofs::chain::{Client, CrashTargets, Reached, Setup};
 use chainring_proofs::checker::crash_points::Order;
 use chainring_proofs::checker::graph::Graph;
 use chainring_proofs::checker::reduce::Pruning;
@@ -197,4 +198,20 @@ fn eventual_reads_are_not_linearizable() {
     let verdict = weak.verdict(Claim::Linearizable).expect("it is claimed");
     assert!(!verdict.stands, "{weak}");
     assert!(verdict.trace.is_some());
+}
+
+/// The README says of its first model that it has a crash and a failover.
+#[test]
+fn a_write_commits_at_the_new_head_while_the_old_one_is_down() {
+    let schedule = "
+        r0: crash; c0: Suspect(r0); c0: Drive; c0: Expire(r0)
+        c0 > r1, r2, g0: Install
+        g0 > r1: WriteBatch
+        r1 > r2: Update epoch: 3; r1 > r2: Durable; r2 > g0: Reply +OK
+        g0 > r2: ReadBatch; r2 > g0: Reply #2
+    ";
+    let entry = catalogue::find("chain-new-head").expect("a model");
+    let followed = entry.follow(None, schedule, Some(Reached::HeadLost.name()));
+    assert_eq!(followed.stuck, None);
+    assert!(followed.fell.is_some(), "{:?}", followed.trace.steps);
 }

@@ -27,5 +27,15 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
             "three replicas, a write and a read: any replica crashes, and any is removed",
             three().like_a_node().views(1, 1).crashes(1, CrashTargets::Replicas),
         ),
+        Entry::new(
+            "chain-new-head",
+            "three replicas, a write and a read: the head crashes, and its successor takes over",
+            Setup::new(3, [Client::new([Op::Put("a".into()), Op::Get]).near(0)])
+                .like_a_node()
+                .views(1, 1)
+                .suspects([0])
+                .crashes(1, CrashTargets::Replica(0))
+                .reached([ReadFound, HeadLost, RemovedUnaware, RecoveredAndServed]),
+        ),
     ]
 }
