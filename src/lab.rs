@@ -9,6 +9,7 @@ pub mod explore;
 #[cfg(feature = "mutants")]
 pub mod faulty;
 mod group;
+mod long_search;
 mod mutant;
 mod overview;
 mod page;

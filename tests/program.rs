@@ -61,6 +61,7 @@ mod telling;
 mod tls;
 mod torture;
 mod two_files;
+mod unoptimized;
 mod upgrade;
 mod views;
 mod went_back;

@@ -3,6 +3,7 @@
 use crate::cli::common::file::{CLUSTER_FILE, USUAL_DIR};
 use crate::cli::common::network::{NetworkArgs, Simulation};
 use crate::cli::common::plan::{Plan, ProtocolName, copies};
+use crate::cli::common::unoptimized;
 use crate::cli::status;
 use chainring::config::{Cluster, NodeConfig};
 use chainring::local::processes::{How, Processes};
@@ -90,6 +91,7 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
         return Ok(ExitCode::SUCCESS);
     }
     let nodes = with_stores(&cluster, &args.dir)?;
+    unoptimized::warn("the nodes are slow");
     let network = args.simulated.network;
     let mut simulation = network.map(|it| Simulation::start(it, &args.dir)).transpose()?;
     let mut processes = Processes::new(&args.dir, how);

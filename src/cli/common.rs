@@ -21,6 +21,7 @@ pub mod output;
 pub mod plan;
 pub mod secret;
 pub mod source;
+pub mod unoptimized;
 pub mod way;
 
 pub use chainring_tools::{archive, export as keys, pages, plural};

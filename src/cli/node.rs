@@ -8,7 +8,7 @@ mod refused;
 use crate::cli::common::directories;
 use crate::cli::common::file::{self, lock};
 use crate::cli::common::members::Known;
-use crate::cli::common::network;
+use crate::cli::common::{network, unoptimized};
 use chainring::config::{self, Cluster, KEY_FILE, NodeConfig};
 use chainring::members::{Members, UNCONFIRMED};
 use chainring::node::{Node, NodeError, NodeOptions, stores, trace};
@@ -238,6 +238,9 @@ pub fn run_with(
         // A parent that waits for this line may have gone, or may not read.
         tell::say(format_args!("node {} serves {}", node.id, running.resp()));
         tracing::info!(node = node.id, resp = %running.resp(), udp = %running.udp(), "serving");
+        if let Some(warning) = unoptimized::warning("the node is slow") {
+            tracing::warn!("{warning}");
+        }
         tell_service_manager("READY=1");
         let shutdown = async {
             let signal = signals.end().await;

@@ -16,6 +16,7 @@ mod turns;
 use crate::cli::common::network::NetworkArgs;
 use crate::cli::common::output::{self, File};
 use crate::cli::common::plan::ProtocolName;
+use crate::cli::common::unoptimized;
 use chainring_tools::{load, wire};
 use clap::{Args, ValueEnum};
 use failover::Losses;
@@ -153,6 +154,7 @@ pub fn run(args: &BenchArgs) -> Result<ExitCode, String> {
     // Create the output files first, so that a bad path fails before the run.
     let [json, html] = output::both([args.json.as_deref(), args.html.as_deref()])?;
     let written = Written { json, html };
+    unoptimized::warn("its figures say nothing about Chainring's speed");
     heed_signals()?;
     let dir = match &args.dir {
         Some(dir) => tempfile::tempdir_in(dir),

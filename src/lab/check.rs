@@ -17,6 +17,7 @@ mod walk;
 
 pub use certificate::{VerifyArgs, verify};
 
+use crate::lab::long_search;
 use crate::lab::mutant::mechanism;
 use crate::lab::script;
 use crate::lab::simulate::{SimulateArgs, simulate};
@@ -157,6 +158,7 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
         let screen = Screen::new(args.json);
         let watch = || screen.watch(Numbered { number: 1, of: 1 }, "the moment", None);
         let crashes = args.system.crashes.unwrap_or(0);
+        long_search::warn();
         return from::check(&args.from, crashes, lacks()?, watch, || screen.clear());
     }
     if let (Some(mutant), Some(file)) = (&args.mutant, &args.script) {
@@ -215,6 +217,7 @@ fn check_selection(
         }
         return Ok(ExitCode::SUCCESS);
     }
+    long_search::warn_unless_small(&entries, &components);
     if args.refinement {
         return Ok(refinement::check(&mutants::of(named)?, args.verbose, args.json));
     }

@@ -16,6 +16,7 @@ mod taken;
 mod tour;
 mod workers;
 
+use crate::lab::long_search;
 use crate::lab::page::Page;
 use crate::lab::plain::Plain;
 use crate::lab::system::SystemArgs;
@@ -110,6 +111,9 @@ pub fn explore(args: &ExploreArgs) -> Result<ExitCode, String> {
     let listener = TcpListener::bind(args.addr).map_err(|error| cannot(&error))?;
     let addr = listener.local_addr().map_err(|error| cannot(&error))?;
     let server = Server::from_listener(listener, None).map_err(|error| cannot(&error))?;
+    if let Some(Model::Actors(variant)) = &named {
+        long_search::warn_unless_small(std::slice::from_ref(variant.entry()), &[]);
+    }
     let page = match (named, path.as_deref()) {
         (None, _) | (Some(Model::Plain(_)), None) => None,
         (Some(named), path) => Some(named.page(path.unwrap_or("0"))),

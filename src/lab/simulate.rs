@@ -1,5 +1,6 @@
 //! `chainring check --simulate`.
 
+use crate::lab::long_search;
 use chainring_model::Mechanism;
 use chainring_proofs::checker::run::grouped;
 use chainring_proofs::simulations::{Failure, Options, Progress, Report, Simulation};
@@ -62,6 +63,7 @@ pub fn simulate(
 ) -> Result<ExitCode, String> {
     let system = args.simulate.as_deref().unwrap_or_default();
     let simulation = simulation(system)?;
+    long_search::warn();
     let terminal = std::io::stderr().is_terminal() && !json;
     let progress = Some(if terminal { progress_line } else { progress_log });
     let options = Options { progress, ..Options::default() };

@@ -23,6 +23,7 @@ mod workloads;
 use crate::cli::common::network::NetworkArgs;
 use crate::cli::common::output::{self, File};
 use crate::cli::common::plan::{Plan, ProtocolName};
+use crate::cli::common::unoptimized;
 use crate::cli::status;
 use crate::lab::mutant;
 use chainring::config::Protocol;
@@ -156,6 +157,7 @@ pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
     let [history, page] = output::both([args.history.as_deref(), args.report.as_deref()])?;
     let dir = tempfile::Builder::new().prefix("chainring-torture-").tempdir();
     let dir = dir.map_err(|error| format!("no temporary directory: {error}"))?;
+    unoptimized::warn("a run may fail only for being slow");
     say!("{}, in {}", again(args, seed), dir.path().display());
     let run = torture(args, seed, dir.path())?;
     let (operations, views) =

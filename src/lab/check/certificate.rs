@@ -2,6 +2,7 @@
 
 use super::lines::Colours;
 use crate::cli::common::output::File;
+use crate::lab::long_search;
 use crate::lab::mutant::mechanism;
 use chainring_proofs::catalogue::{self, Effort, Entry};
 use chainring_proofs::certificate::{self, Certificate, Confirmed, Fault, Heading, Sample};
@@ -109,6 +110,7 @@ pub fn verify(args: &VerifyArgs) -> Result<ExitCode, String> {
         let seed = args.seed.unwrap_or_else(|| u64::from(fastrand::u32(..)));
         Sample { in_a_million, seed }
     });
+    long_search::warn();
     let start = Instant::now();
     let print = Print {
         width: certificates.iter().map(|it| it.heading.model.len()).max().unwrap_or(0),

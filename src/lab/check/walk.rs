@@ -3,6 +3,7 @@
 use super::CheckArgs;
 use super::list::wrapped;
 use crate::cli::common::output::print_json;
+use crate::lab::long_search;
 use crate::lab::variant::{self, say_how_to_open};
 use chainring::status::me;
 use chainring_proofs::catalogue::{self, custom};
@@ -86,6 +87,7 @@ pub fn walk(all @ CheckArgs { walk: args, json, .. }: &CheckArgs) -> Result<Exit
         caveat.inspect(|caveat| say!("{}", wrapped(caveat, "")));
     }
     let walk = mutant.into_iter().fold(walk.threads(threads), Walk::of_mutant);
+    long_search::warn();
     let is_terminal = std::io::stderr().is_terminal() && !json;
     let report = walk.run(&|report| match is_terminal {
         true => show!("\r\x1b[K{}", figures(report)),
