@@ -73,11 +73,13 @@ fn check_cursors_and_scripts(cluster: &mut Cluster) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn cursors_and_scripts_outlive_their_node_on_a_ring() {
     check_cursors_and_scripts(&mut with_long_deadline(Protocol::Ring, &["--nodes", "3"]));
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn cursors_and_scripts_outlive_their_node_on_two_chains() {
     let cluster = &mut with_long_deadline(Protocol::Chain, &["--nodes", "2", "--chains", "2"]);
     check_cursors_and_scripts(cluster);
@@ -91,6 +93,7 @@ fn cursors_and_scripts_outlive_their_node_on_two_chains() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn publish_counts_the_subscribers_of_live_nodes_and_replays() {
     let mut cluster = Cluster::traced(Protocol::Chain, 3);
     await_limits(&cluster);
@@ -110,6 +113,7 @@ fn publish_counts_the_subscribers_of_live_nodes_and_replays() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn messages_and_notifications_cross_chains() {
     let cluster = Cluster::made(&["--nodes", "2", "--chains", "2"]);
     await_limits(&cluster);
@@ -132,6 +136,7 @@ fn messages_and_notifications_cross_chains() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_message_waits_for_earlier_commands_for_other_chains() {
     let cluster = with_long_deadline(Protocol::Chain, &["--nodes", "3", "--chains", "3"]);
     let publish = "redis.call('PUBLISH','c','last')";
@@ -167,6 +172,7 @@ pub fn key_of_chain(chain: usize, chains: usize) -> String {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_subscriber_is_closed_only_if_another_chain_has_forgotten_its_messages() {
     let mut cluster = three_chains();
     let mut client = subscriber(&cluster, 1, "subscribe c");
@@ -198,6 +204,7 @@ fn three_chains() -> Cluster {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn sentinel_clients_subscribe_while_another_chain_is_down() {
     let mut cluster = three_chains();
     // Only the second node has begun to read the other chains' messages.

@@ -41,6 +41,7 @@ fn accounts(count: u64) -> impl Iterator<Item = Vec<String>> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_backup_under_transfers_is_of_one_moment() {
     let count = std::env::var("CHAINRING_BACKUP_KEYS").map_or(ACCOUNTS, |it| it.parse().unwrap());
     let (cluster, stop, transfers) = (Cluster::start(3), AtomicBool::new(false), AtomicU64::new(0));
@@ -115,6 +116,7 @@ fn all_types_and_deadlines_of_several_chains_are_restored_into_a_running_cluster
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn one_chain_is_backed_up_while_the_other_is_down() {
     for (down, saved) in [(1, 2), (2, 1)] {
         let mut cluster = Cluster::made(&["--nodes", "2", "--chains", "2"]);
@@ -234,6 +236,7 @@ fn a_stopped_node_is_verified_and_its_damage_is_found() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_compacted_node_has_a_smaller_file_and_all_its_keys() {
     let mut cluster = Cluster::start(1);
     let (dir, file) = (cluster.dir.path().to_path_buf(), cluster.data_file(0, "replica"));
@@ -261,6 +264,7 @@ fn a_compacted_node_has_a_smaller_file_and_all_its_keys() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_user_has_two_passwords_while_clients_change_over() {
     let cluster = Cluster::start(1);
     let passwd = |option: &str, password: &str| {
@@ -295,6 +299,7 @@ fn a_user_has_two_passwords_while_clients_change_over() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_restore_is_hidden_from_clients_and_runs_alone() {
     let cluster = Cluster::start(1);
     let dir = cluster.dir.path();

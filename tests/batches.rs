@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn pipelines_keep_their_order_across_keys_and_no_mget_is_torn() {
     let (cluster, stop) = (Cluster::start(3), AtomicBool::new(false));
     Client::of(&cluster, 0).is("MSET data 0 flag 0 a 0 b 0", "OK");
@@ -40,6 +41,7 @@ fn pipelines_keep_their_order_across_keys_and_no_mget_is_torn() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_pipeline_on_one_key_is_one_entry() {
     let cluster = Cluster::start(3);
     let mut client = Client::of(&cluster, 0);
@@ -53,6 +55,7 @@ fn a_pipeline_on_one_key_is_one_entry() {
 
 /// rsmq orders its messages by the microseconds of `TIME`.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn time_keeps_the_order_of_a_connections_transactions() {
     let cluster = Cluster::start(1);
     let (mut client, mut times) = (Client::of(&cluster, 0), Vec::new());
@@ -69,6 +72,7 @@ fn time_keeps_the_order_of_a_connections_transactions() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_command_larger_than_a_batch_keeps_its_place() {
     let cluster = Cluster::start(1);
     crate::limits::await_limits(&cluster);
@@ -100,6 +104,7 @@ fn transactions_are_watched_across_nodes() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn databases_are_flushed_in_a_transaction_and_swapped_by_administrators() {
     let cluster = Cluster::start(1);
     let (mut client, mut waiter) = (Client::of(&cluster, 0), Client::of(&cluster, 0));
@@ -125,6 +130,7 @@ fn databases_are_flushed_in_a_transaction_and_swapped_by_administrators() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_above_maxmemory_refuses_what_adds_data() {
     let cluster = Cluster::start(1);
     let (mut client, mut operator) = (Client::of(&cluster, 0), Client::of(&cluster, 0));
@@ -171,6 +177,7 @@ fn scripts_are_known_at_each_node_and_keep_to_their_users_rights() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn several_chains_split_plain_commands_and_refuse_atomic_work_across_them() {
     let cluster = Cluster::made(&["--nodes", "4", "--chains", "2"]);
     let mut client = Client::of(&cluster, 0);

@@ -71,6 +71,7 @@ fn numbers(cell: &str) -> Vec<f64> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_is_measured_and_the_table_says_what_the_data_say() {
     let (text, json) = bench(&["--clients", "1,3", "--reads", "0,50", "--rounds", "2"]);
     let rows = rows(&text);
@@ -94,6 +95,7 @@ fn a_chain_is_measured_and_the_table_says_what_the_data_say() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn no_more_is_asked_than_is_due_and_several_operations_are_under_way() {
     let options = ["--clients", "4", "--reads", "50", "--rounds", "1"];
     let (_, json) = bench(&[&options[..], &["--rate", "100"]].concat());
@@ -105,6 +107,7 @@ fn no_more_is_asked_than_is_due_and_several_operations_are_under_way() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn an_application_has_one_address_and_sends_no_wait() {
     if !has_tool("redis-server", &["--version"]) {
         return;
@@ -116,6 +119,7 @@ fn an_application_has_one_address_and_sends_no_wait() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn other_stores_are_measured_in_turn_with_ours() {
     for (name, tool) in [("etcd", "etcd"), ("redis", "redis-server")] {
         if !has_tool(tool, &["--version"]) {
@@ -137,6 +141,7 @@ fn other_stores_are_measured_in_turn_with_ours() {
 
 /// Valkey takes part where it is installed.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn named_loads_are_shown_beside_the_faster_peer() {
     if !has_tool("redis-server", &["--version"]) {
         return;
@@ -168,6 +173,7 @@ fn named_loads_are_shown_beside_the_faster_peer() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn each_command_is_shown_beside_the_peer() {
     if !has_tool("redis-server", &["--version"]) {
         return;
@@ -196,6 +202,7 @@ fn each_command_is_shown_beside_the_peer() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn other_builds_and_other_settings_are_measured_in_turn_with_ours() {
     let others = ["--against", "traced,two-loops", "--before", env!("CARGO_BIN_EXE_chainring")];
     let (text, json) =
@@ -210,6 +217,7 @@ fn other_builds_and_other_settings_are_measured_in_turn_with_ours() {
 
 /// Whether Sentinel fails over in so short a time, and so what Redis loses, depends on the machine.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_chain_loses_nothing_in_a_failover_beside_redis_with_sentinel() {
     if !has_tool("redis-server", &["--version"]) {
         return;
@@ -235,6 +243,7 @@ fn a_chain_loses_nothing_in_a_failover_beside_redis_with_sentinel() {
 
 /// An older build cannot open the stores of this one.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn another_build_is_asked_to_make_its_own_cluster() {
     let out = output(chainring().args(["bench", "--before", "/bin/false"]));
     let complained = String::from_utf8_lossy(&out.stderr);
@@ -243,6 +252,7 @@ fn another_build_is_asked_to_make_its_own_cluster() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_store_that_is_not_installed_is_asked_for() {
     let empty = tempfile::tempdir().expect("a temporary directory");
     for (name, package) in [
@@ -268,6 +278,7 @@ fn a_file_that_cannot_be_written_is_known_before_anything_is_measured() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn the_replication_of_every_store_crosses_the_network() {
     if !has_tool("redis-server", &["--version"]) || !has_tool("etcd", &["--version"]) {
         return;
@@ -285,6 +296,7 @@ fn the_replication_of_every_store_crosses_the_network() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_comparison_with_tcp_under_loss_is_refused() {
     let out = output(chainring().args(["bench", "--network", "loss=1%", "--against", "valkey"]));
     assert!(!out.status.success() && String::from_utf8_lossy(&out.stderr).contains("unfair"));

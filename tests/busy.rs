@@ -84,16 +84,19 @@ fn a_long_step_fails_nothing(protocol: Protocol) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_long_step_of_a_chain_fails_nothing_and_replays() {
     a_long_step_fails_nothing(Protocol::Chain);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_long_step_of_a_ring_fails_nothing_and_replays() {
     a_long_step_fails_nothing(Protocol::Ring);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn status_calls_a_chain_healthy_whose_writes_wait_for_a_busy_tail() {
     let cluster = start(Protocol::Chain, false);
     let (mut reader, mut writer) = (cluster.connect(2), cluster.connect(0));
@@ -115,6 +118,7 @@ fn status_calls_a_chain_healthy_whose_writes_wait_for_a_busy_tail() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_user_who_may_not_write_kills_no_script() {
     let cluster = start(Protocol::Chain, false);
     let text = std::fs::read_to_string(cluster.file()).unwrap();
@@ -139,6 +143,7 @@ fn a_user_who_may_not_write_kills_no_script() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_coordinator_of_a_busy_node_helps_to_remove_a_dead_one() {
     let mut cluster = start(Protocol::Chain, false);
     let script = occupy(&cluster, 1, 0);
@@ -148,6 +153,7 @@ fn the_coordinator_of_a_busy_node_helps_to_remove_a_dead_one() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_head_that_dies_in_a_long_step_is_replaced() {
     let mut cluster = start(Protocol::Chain, false);
     let _script = occupy(&cluster, 0, 0);
@@ -156,6 +162,7 @@ fn a_head_that_dies_in_a_long_step_is_replaced() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_command_during_which_the_head_dies_is_refused_and_its_neighbours_are_not() {
     let mut cluster = start(Protocol::Chain, true);
     cluster.stop();
@@ -174,6 +181,7 @@ fn a_command_during_which_the_head_dies_is_refused_and_its_neighbours_are_not() 
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_stopping_node_answers_a_script_that_outlasts_its_usual_wait() {
     let cluster = start(Protocol::Chain, false);
     let script = occupy(&cluster, 0, 0);
@@ -183,6 +191,7 @@ fn a_stopping_node_answers_a_script_that_outlasts_its_usual_wait() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_head_whose_step_exceeds_the_bound_is_replaced() {
     let mut cluster = start(Protocol::Chain, false);
     cluster.stop();
@@ -196,6 +205,7 @@ fn a_head_whose_step_exceeds_the_bound_is_replaced() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_transaction_is_ended_before_its_node_counts_as_hung() {
     let mut cluster = start(Protocol::Chain, true);
     cluster.stop();
@@ -219,6 +229,7 @@ fn a_transaction_is_ended_before_its_node_counts_as_hung() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn fifty_endless_scripts_change_no_view_and_miss_no_deadline() {
     let mut cluster = start(Protocol::Chain, false);
     cluster.stop();
@@ -238,6 +249,7 @@ fn fifty_endless_scripts_change_no_view_and_miss_no_deadline() {
 
 /// Waiters are served in turn, so a long script can get in before most of them.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn blocked_clients_do_not_time_out_beside_their_elements() {
     const WAITERS: usize = 12;
     let (cluster, timeout) = (start(Protocol::Chain, false), 2 * LONG);

@@ -45,6 +45,7 @@ fn edit(file: &Path, change: impl FnOnce(String) -> String) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn nodes_that_peers_hear_are_not_missing_where_only_this_program_cannot_reach_them() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let cluster = Cluster::of(protocol, 3);
@@ -60,6 +61,7 @@ fn nodes_that_peers_hear_are_not_missing_where_only_this_program_cannot_reach_th
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_that_commits_nothing_is_down_and_a_paused_node_is_called_that() {
     let cluster = Cluster::set_up(Setup {
         options: &["--nodes", "3"],
@@ -80,6 +82,7 @@ fn a_chain_that_commits_nothing_is_down_and_a_paused_node_is_called_that() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_at_its_connection_limit_is_not_down() {
     let mut cluster = Cluster::start(1);
     cluster.restart_with(0, |text| text + "\n[door]\nconnections = 1\n");
@@ -89,6 +92,7 @@ fn a_node_at_its_connection_limit_is_not_down() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn what_has_the_port_or_the_stores_of_a_node_is_named() {
     let mut cluster = Cluster::start(1);
     cluster.give_file(0, |text| {
@@ -129,6 +133,7 @@ fn what_has_the_port_or_the_stores_of_a_node_is_named() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_of_a_ring_that_answers_and_is_not_heard_is_not_to_be_started() {
     let mut cluster = Cluster::of(Protocol::Ring, 3);
     cluster.restart_with(2, |text| format!("sealed = false\n{text}"));
@@ -136,6 +141,7 @@ fn a_node_of_a_ring_that_answers_and_is_not_heard_is_not_to_be_started() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_peer_of_another_wire_version_is_called_that() {
     let mut cluster = Cluster::start(3);
     let all = format!("all run version {} (wire ", env!("CARGO_PKG_VERSION"));
@@ -157,6 +163,7 @@ fn a_peer_of_another_wire_version_is_called_that() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn users_that_differ_between_nodes_are_reported_without_names_or_hashes() {
     let mut cluster = Cluster::set_up(Setup {
         options: &["--nodes", "3"],
@@ -180,6 +187,7 @@ fn users_that_differ_between_nodes_are_reported_without_names_or_hashes() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_change_of_the_file_that_a_node_does_not_apply_is_reported() {
     let cluster = Cluster::start(1);
     cluster.give_file(0, |text| text); // for `status`; the node follows the first one

@@ -3,6 +3,7 @@
 use crate::harness::run;
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_certificate_holds_for_this_program_and_fails_for_a_mutant() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("models");

@@ -17,6 +17,7 @@ fn json(args: &[&str]) -> Value {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_walk_ends_after_its_runs_or_its_time() {
     let text = said(&["check", "--walk", "ring", "--seed", "7", "--runs", "20"], 0);
     assert!(text.starts_with("20 runs from seed 7 ("), "{text}");
@@ -25,6 +26,7 @@ fn a_walk_ends_after_its_runs_or_its_time() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_commands_that_a_failed_walk_prints_repeat_it_and_draw_it() {
     const MUTANT: &str = "no lease wait";
     let text = said(&["check", "--walk", "chain", "--runs", "200", "--mutant", MUTANT], 1);
@@ -46,6 +48,7 @@ fn the_commands_that_a_failed_walk_prints_repeat_it_and_draw_it() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_walk_keeps_to_the_system_that_the_flags_describe() {
     let steps = |line: &str| {
         let report = json(&words(&format!("check {line} --runs 30 --json")));
@@ -92,6 +95,7 @@ fn crashes_without_a_view_change_say_what_is_left_out() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_first_systems_of_the_readme_catch_its_stale_read() {
     let readme = include_str!("../README.md");
     let first = readme.split("-- check ").nth(1).and_then(|it| it.split(' ').next());
@@ -106,6 +110,7 @@ fn the_first_systems_of_the_readme_catch_its_stale_read() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_check_says_in_words_what_holds() {
     let text = said(&words("check chain-one"), 0).replace('\n', " ");
     assert!(text.contains("What holds: linearizable, no acknowledged write is lost"), "{text}");
@@ -172,6 +177,7 @@ fn words(line: &str) -> Vec<&str> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn flags_describe_a_system_that_sends_batches() {
     for protocol in ["chain", "ring"] {
         let small = ["check", protocol, "--json", "--replicas=2", "--ops", "set x a"];
@@ -195,6 +201,7 @@ fn flags_describe_a_system_that_sends_batches() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_search_that_meets_a_bound_claims_nothing() {
     let large = "check chain --replicas 6 --clients 5 --crashes 3";
     let text = said(&words(&format!("{large} --max-time 1")), 2);
@@ -228,6 +235,7 @@ fn a_system_that_cannot_be_built_gets_a_sentence() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_models_of_components_hold_with_the_states_that_the_manual_has() {
     let page = include_str!("../docs/verification.md");
     let reports = json(&words("check components --json"));
@@ -247,6 +255,7 @@ fn the_models_of_components_hold_with_the_states_that_the_manual_has() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_default_models_and_mutants_include_those_of_components() {
     let (models, mutants) = (json(&words("check --list --json")), "check --mutants --list --json");
     let mutants = json(&words(mutants));
@@ -262,6 +271,7 @@ fn the_default_models_and_mutants_include_those_of_components() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn each_mutant_of_a_component_is_caught() {
     let all = chainring_proofs::components::all().iter().map(|it| it.mutants.len()).sum::<usize>();
     let text = said(&["check", "components", "--mutants"], 0);

@@ -95,6 +95,7 @@ fn in_order(cluster: &Cluster) -> (Vec<SocketAddr>, usize) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn libraries_of_python() {
     if !has_tool("python3", &["-m", "pip", "--version"]) {
         return;
@@ -130,6 +131,7 @@ fn libraries_of_python() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn libraries_of_node() {
     if !has_tool("npm", &["--version"]) {
         return;
@@ -161,6 +163,7 @@ fn libraries_of_node() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_library_of_rust() {
     for cluster in clusters_and_two_chains() {
         for address in &cluster.resp {
@@ -185,6 +188,7 @@ fn the_library_of_rust() {
 
 /// A client that lists all nodes as its sentinels goes on when the one that it talks to dies.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn sentinels_name_a_node_that_lives() {
     let mut cluster = Cluster::of(Protocol::Chain, 3);
     let address = |cluster: &Cluster, node: usize| {
@@ -214,6 +218,7 @@ fn sentinels_name_a_node_that_lives() {
 
 /// Clients of cluster mode hear the same from every node, and of none that is gone.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn nodes_agree_on_a_master_that_lives() {
     let told = |cluster: &Cluster, node: usize| -> Vec<SocketAddr> {
         let mut ask = redis::cmd("CLUSTER");
@@ -236,6 +241,7 @@ fn nodes_agree_on_a_master_that_lives() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_flush_empties_the_cluster() {
     for cluster in clusters() {
         let mut connection = cluster.connect(0);
@@ -256,6 +262,7 @@ fn a_flush_empties_the_cluster() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn an_exporter_shows_the_number_of_keys() {
     const EXPORTER: &str = "prometheus-redis-exporter";
     if !has_tool(EXPORTER, &["--version"]) {

@@ -41,6 +41,7 @@ fn has_time(cluster: &Cluster, node: usize) -> bool {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn one_clock_that_is_a_year_ahead_is_named_and_ignored() {
     let before_start = Some((|file| shift(file, 0, YEAR_MS)) as fn(&Path));
     let mut cluster = Cluster::set_up(Setup { before_start, ..Setup::default() });
@@ -79,6 +80,7 @@ fn one_clock_that_is_a_year_ahead_is_named_and_ignored() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_time_is_there_through_a_failover_and_after_a_restart() {
     let mut cluster = Cluster::start(3);
     eventually("the node has a time", || has_time(&cluster, 1));
@@ -97,6 +99,7 @@ fn the_time_is_there_through_a_failover_and_after_a_restart() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_that_serves_alone_uses_its_own_clock() {
     assert!(has_time(&Cluster::start(1), 0));
     let mut two = Cluster::start(2);
@@ -106,6 +109,7 @@ fn a_node_that_serves_alone_uses_its_own_clock() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_slow_clock_does_not_move_the_time_while_another_node_is_down() {
     let mut cluster = Cluster::start(3);
     eventually("the nodes have a time", || has_time(&cluster, 0) && has_time(&cluster, 1));
@@ -118,6 +122,7 @@ fn a_slow_clock_does_not_move_the_time_while_another_node_is_down() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_sole_coordinator_that_starts_first_waits_for_other_clocks() {
     let mut cluster = Cluster::made(&["--nodes", "3", "--coordinators", "1"]);
     eventually("the key is set", || Client::of(&cluster, 0).ask("SET k v EX 3600") == "OK");
@@ -134,6 +139,7 @@ fn a_sole_coordinator_that_starts_first_waits_for_other_clocks() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn restarted_nodes_adopt_the_time_of_a_running_one() {
     let mut cluster = Cluster::start(3);
     eventually("the node has a time", || has_time(&cluster, 1));
@@ -146,6 +152,7 @@ fn restarted_nodes_adopt_the_time_of_a_running_one() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn nodes_of_two_chains_do_not_confirm_each_others_clock() {
     let mut cluster = Cluster::made(&["--nodes", "6", "--chains", "2"]);
     (0..6).for_each(|node| cluster.kill(node));
@@ -162,6 +169,7 @@ fn nodes_of_two_chains_do_not_confirm_each_others_clock() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_command_waits_for_the_time() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let before_start = Some((|file| shift(file, 1, YEAR_MS)) as fn(&Path));
@@ -184,6 +192,7 @@ fn a_command_waits_for_the_time() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_delayed_command_gets_the_time_of_its_execution() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let cluster = Cluster::of(protocol, 3);
@@ -238,11 +247,13 @@ fn follows_all_clocks_and_replays(protocol: Protocol) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chains_time_waits_out_a_small_step_back_and_follows_a_correction_of_a_year() {
     follows_all_clocks_and_replays(Protocol::Chain);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_rings_time_waits_out_a_small_step_back_and_follows_a_correction_of_a_year() {
     follows_all_clocks_and_replays(Protocol::Ring);
 }

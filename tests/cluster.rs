@@ -13,27 +13,32 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// What every cluster promises, whatever it runs.
 macro_rules! both {
-    ($($test:ident)*) => {
+    ($($(#[$attribute:meta])* $test:ident)*) => {
         mod chain {
-            $(#[test] fn $test() { super::$test(super::Protocol::Chain); })*
+            $(#[test] $(#[$attribute])* fn $test() { super::$test(super::Protocol::Chain); })*
         }
         mod ring {
-            $(#[test] fn $test() { super::$test(super::Protocol::Ring); })*
+            $(#[test] $(#[$attribute])* fn $test() { super::$test(super::Protocol::Ring); })*
         }
     };
 }
 
 both! {
     a_cluster_serves_its_data_again_at_the_next_start
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     one_node_and_five_nodes_are_clusters_too
     what_one_node_acknowledges_every_node_shows
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     no_acknowledged_write_is_lost_when_all_nodes_are_killed_under_load
     increments_count_once_while_a_node_is_killed_again_and_again
     a_truncated_store_refuses_to_start_and_says_what_to_do
     a_node_without_stores_refuses_to_start
     a_lost_disk_keeps_no_other_node_from_starting
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     no_store_is_taken_for_another
+    #[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
     redis_cli_and_redis_benchmark_work_through_each_node
+    #[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
     the_python_client_does_a_round
 }
 
@@ -274,6 +279,7 @@ fn no_store_is_taken_for_another(protocol: Protocol) {
 /// Small updates overtake the fragments of a large one at every link. The chain must get through,
 /// and be as quick as ever once the load is gone.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn large_values_beside_pipelined_small_ones_do_not_choke_the_chain() {
     let cluster = Cluster::start(3);
     let large = "x".repeat(1 << 20);

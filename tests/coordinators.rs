@@ -148,16 +148,19 @@ fn replaces_all(protocol: Protocol, nodes: u32, whole: &str) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_node_of_a_chain_is_replaced_under_load() {
     replaces_all(Protocol::Chain, 3, "3 of 3 copies, 3 of 3 coordinators");
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_node_of_a_ring_is_replaced_under_load() {
     replaces_all(Protocol::Ring, 5, "5 of 5 nodes, 3 of 3 coordinators");
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_forgotten_coordinator_is_missed_until_a_node_joins() {
     let mut cluster = Cluster::start(3);
     fails(&cluster, "replace 2", "node 2 is running");
@@ -176,6 +179,7 @@ fn a_forgotten_coordinator_is_missed_until_a_node_joins() {
 
 /// Node 1 is down meanwhile, and then finds coordinators of which it knows none.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_coordinators_grow_from_one_to_five_and_shrink_again() {
     let mut cluster = Cluster::made(&["--nodes", "5", "--coordinators", "1"]);
     fill(&cluster);
@@ -199,6 +203,7 @@ fn the_coordinators_grow_from_one_to_five_and_shrink_again() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_that_leaves_a_chain_hands_its_role_on_and_stays_out() {
     let mut cluster = Cluster::start(4);
     until_healthy(&cluster, "4 of 4 copies");
@@ -213,6 +218,7 @@ fn a_node_that_leaves_a_chain_hands_its_role_on_and_stays_out() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_that_leaves_a_ring_hands_its_role_on() {
     let cluster = Cluster::of(Protocol::Ring, 4);
     succeeds(&cluster, "leave 2 --wait", "the coordinators are node 1, node 3, node 4");
@@ -220,6 +226,7 @@ fn a_node_that_leaves_a_ring_hands_its_role_on() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn coordinators_that_leave_a_ring_at_once_keep_no_role_and_one_stays() {
     let options = &["--nodes", "5", "--tokens", "4"];
     let cluster = &Cluster::set_up(Setup { protocol: Protocol::Ring, options, ..Setup::default() });
@@ -235,6 +242,7 @@ fn coordinators_that_leave_a_ring_at_once_keep_no_role_and_one_stays() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_is_recovered_from_one_member() {
     let mut cluster = Cluster::start(3);
     fill(&cluster);
@@ -254,6 +262,7 @@ fn a_chain_is_recovered_from_one_member() {
 
 /// Each key has three replicas among five nodes, so every key has one on a surviving disk.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_is_recovered_from_the_surviving_disks() {
     let mut cluster = Cluster::of(Protocol::Ring, 5);
     fill(&cluster);

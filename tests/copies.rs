@@ -45,6 +45,7 @@ fn place(report: &Value, node: usize) -> Value {
 /// One of three is killed, sixty keys are written, and it starts again at once: it gets what it has
 /// missed, without any read.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_that_missed_writes_gets_them_without_any_read() {
     let mut cluster = Cluster::of(Protocol::Ring, 3);
     let keys: Vec<_> = (0..60).map(|n| format!("key:{n}")).collect();
@@ -82,6 +83,7 @@ fn a_node_that_missed_writes_gets_them_without_any_read() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn nobody_leaves_a_ring_that_cannot_spare_it() {
     let cluster = Cluster::of(Protocol::Ring, 3);
     let file = cluster.file();
@@ -100,6 +102,7 @@ fn nobody_leaves_a_ring_that_cannot_spare_it() {
 /// With two of three coordinators out of reach, the one that is left may be the one that is cut
 /// off.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn what_a_minority_of_the_coordinators_says_gives_nobody_up() {
     let mut cluster = Cluster::of(Protocol::Ring, 3);
     cluster.kill(1);
@@ -122,6 +125,7 @@ fn what_a_minority_of_the_coordinators_says_gives_nobody_up() {
 /// Node 1 looks for the others where they are not. It is alone, and holds all ranges to be lost;
 /// the others can be asked, and know better.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_coordinator_that_is_cut_off_gives_nobody_up() {
     let mut cluster = Cluster::of(Protocol::Ring, 3);
     cluster.restart_with(0, |text| {
@@ -142,6 +146,7 @@ fn a_coordinator_that_is_cut_off_gives_nobody_up() {
 /// Two of five are gone, and ranges wait for them. The file of one of the three coordinators says
 /// to give them up: nothing comes of it, until that of a second one says so, too.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn one_file_among_others_gives_nobody_up() {
     let reforms = |text: String| {
         let waits = "on-quorum-loss = \"wait\"\nreform-after = 10\n";
@@ -170,6 +175,7 @@ fn one_file_among_others_gives_nobody_up() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn files_that_differ_in_what_is_given_up_are_told_of() {
     let mut cluster = Cluster::set_up(Setup {
         protocol: Protocol::Ring,

@@ -70,6 +70,7 @@ fn until_prints(hosts: &Hosts, host: &str, line: &str, text: &str) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn the_compose_file_runs_and_a_container_may_get_another_address() {
     let (Some(compose), Some(mut hosts)) = (yaml("compose.yaml"), Hosts::new()) else { return };
     let (services, steps) = (compose[0]["services"].as_object().unwrap(), steps("compose.yaml"));
@@ -190,6 +191,7 @@ impl Pods {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn the_statefulset_runs_with_its_names_and_probes() {
     let (Some(documents), Some(hosts)) = (yaml("statefulset.yaml"), Hosts::new()) else { return };
     let set = documents.iter().find(|it| it["kind"] == "StatefulSet").unwrap().clone();
@@ -244,6 +246,7 @@ fn the_statefulset_runs_with_its_names_and_probes() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn the_units_commands_set_up_a_cluster_and_run_it() {
     let Some(mut hosts) = Hosts::new() else { return };
     let names = ["a.example", "b.example", "c.example"];

@@ -14,18 +14,28 @@ use std::process::Command;
 use std::time::Duration;
 
 macro_rules! for_both_protocols {
-    ($($test:ident)*) => {
-        mod chain { $(#[test] fn $test() { super::$test(super::Protocol::Chain); })* }
-        mod ring { $(#[test] fn $test() { super::$test(super::Protocol::Ring); })* }
+    ($($(#[$attribute:meta])* $test:ident)*) => {
+        mod chain {
+            $(#[test] $(#[$attribute])* fn $test() { super::$test(super::Protocol::Chain); })*
+        }
+        mod ring {
+            $(#[test] $(#[$attribute])* fn $test() { super::$test(super::Protocol::Ring); })*
+        }
     };
 }
 
 for_both_protocols! {
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     a_node_whose_directory_is_removed_ends_and_acknowledges_nothing
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     a_node_that_does_nothing_notices_it_as_well
+    #[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
     a_sync_that_fails_ends_the_node_and_its_clients_hear_of_it
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     a_flipped_bit_ends_the_node_and_hides_no_key
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     deleting_a_lock_file_lets_no_second_node_in
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     while_a_disk_is_nearly_full_keys_are_read_and_deleted_through_every_node
 }
 
@@ -108,6 +118,7 @@ fn preload(cluster: &Cluster, command: &mut Command, variable: &str) -> std::pat
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn large_values_do_not_keep_a_slow_disk_in_the_chain() {
     if !has_tool("cc", &["--version"]) {
         return;
@@ -240,6 +251,7 @@ fn while_a_disk_is_nearly_full_keys_are_read_and_deleted_through_every_node(prot
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_nearly_full_node_takes_a_failed_ones_keys_only_when_it_has_room() {
     let mut cluster = Cluster::of(Protocol::Ring, 4);
     let pid = Pid::from_child(cluster.process(1).0);

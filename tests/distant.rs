@@ -40,6 +40,7 @@ fn assert_replays(mut cluster: Cluster) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_distant_chain_sends_entries_and_a_learners_rows_about_once() {
     const VALUE: usize = 16 << 10;
     const CLIENTS: usize = 32;
@@ -80,6 +81,7 @@ fn a_distant_chain_sends_entries_and_a_learners_rows_about_once() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn distant_writers_of_one_key_take_turns() {
     let (cluster, _links) = distant(Protocol::Ring, 30);
     let mut counts = scope(|threads| {

@@ -39,6 +39,7 @@ fn damaged(mut cluster: Cluster, key: kv::Key) -> Cluster {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_member_that_differs_from_two_others_does_a_full_resync() {
     let cluster = diverged(3, "k".into());
     eventually("status says that it does not serve", || {
@@ -57,6 +58,7 @@ fn a_member_that_differs_from_two_others_does_a_full_resync() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn two_members_that_differ_are_reported_and_both_stay() {
     let cluster = diverged(2, kv::Key::of(kv::Table::Parts, [0xfe].into()));
     let mut words = String::new();
@@ -69,6 +71,7 @@ fn two_members_that_differ_are_reported_and_both_stay() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_damaged_tail_is_found_while_clients_write_over_a_long_link() {
     let (cluster, _links) = Cluster::on_network(Protocol::Chain, "rtt=60ms");
     let (cluster, stop) = (damaged(cluster, "k".into()), AtomicBool::default());

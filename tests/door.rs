@@ -9,6 +9,7 @@ use std::process::Command;
 use std::time::Duration;
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn idle_connections_leave_descriptors_for_the_store() {
     let mut cluster = Cluster::start(1);
     cluster.kill(0);
@@ -66,6 +67,7 @@ fn idle_connections_leave_descriptors_for_the_store() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_transaction_that_a_ring_refuses_is_not_carried_out_and_the_client_goes_on() {
     let cluster = Cluster::of(crate::harness::Protocol::Ring, 3);
     let mut client = connect(cluster.resp[0]);

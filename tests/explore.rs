@@ -92,6 +92,7 @@ fn an_address_that_is_taken_gets_a_sentence() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn mutants_of_both_kinds_are_listed_and_run_by_name() {
     let list = run(&["check", "--mutants", "--list", "--json"]).stdout;
     let list: Vec<Value> = serde_json::from_slice(&list).expect("JSON");
@@ -116,6 +117,7 @@ fn mutants_of_both_kinds_are_listed_and_run_by_name() {
 /// Of mutants that are searched for, of one that follows a schedule, of one that breaks a rule, of
 /// one that reorders commands, and of one whose check goes beyond the bounds of its model.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn where_a_path_that_a_check_prints_ends_the_same_property_falls() {
     for (model, mutant) in [
         ("chain-count", "no deduplication"),
@@ -154,6 +156,7 @@ fn both_explorers_offer_the_request_of_the_client_first() {
 
 /// By the command that the check prints.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_run_that_never_ends_is_opened_at_the_end_of_its_cycle() {
     let (model, mutant) = ("ends-ring", "a gateway of a ring asks once");
     let out = run(&["check", "--liveness", model, "--mutant", mutant]);
@@ -175,6 +178,7 @@ fn arrows(browser: &mut Browser) -> u64 {
 
 /// In a window of 1400 x 1000 pixels, without scrolling.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_browser_shows_what_a_run_is_about_on_its_first_screen() {
     let Some(mut browser) = Browser::start() else { return };
     let explorer = Explorer::start(&[]);
@@ -216,6 +220,7 @@ fn a_browser_shows_what_a_run_is_about_on_its_first_screen() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_browser_filters_the_index_and_shows_what_a_step_changes() {
     let Some(mut browser) = Browser::start() else { return };
     let explorer = Explorer::start(&[]);
@@ -257,6 +262,7 @@ fn a_browser_filters_the_index_and_shows_what_a_step_changes() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_run_of_a_model_and_one_of_a_simulation_are_drawn() {
     let directory = tempfile::tempdir().expect("a directory");
     let file = |name: &str| directory.path().join(name).to_str().expect("text").to_string();
@@ -281,6 +287,7 @@ fn a_run_of_a_model_and_one_of_a_simulation_are_drawn() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_simulation_of_a_mutant_can_be_asked_for() {
     let out = run(&[
         "check",
@@ -297,6 +304,7 @@ fn a_simulation_of_a_mutant_can_be_asked_for() {
 
 /// The README's picture is what the command beside it draws.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_picture_in_the_readme_is_drawn_by_the_command_beside_it() {
     let known = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/stale-read.svg");
     let directory = tempfile::tempdir().expect("a directory");

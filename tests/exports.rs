@@ -38,6 +38,7 @@ fn complaint(out: &Output) -> String {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_cluster_gets_the_keys_of_another_by_a_file() {
     let (mut chain, content) = (Cluster::start(3), content());
     write(&mut chain.connect(1), &content);
@@ -78,6 +79,7 @@ fn a_cluster_gets_the_keys_of_another_by_a_file() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_key_that_does_not_fit_keeps_no_other_out() {
     if !has_tool("redis-server", &["--version"]) {
         return;
@@ -97,6 +99,7 @@ fn a_key_that_does_not_fit_keeps_no_other_out() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn an_export_asks_a_redis_for_no_more_than_it_has_room_for() {
     if !has_tool("redis-server", &["--version"]) {
         return not_tested("redis-server is missing (`apt-get install redis-server`)");
@@ -125,6 +128,7 @@ fn an_export_asks_a_redis_for_no_more_than_it_has_room_for() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn an_export_fails_if_its_source_evicts_keys_meanwhile() {
     if !has_tool("redis-server", &["--version"]) {
         return not_tested("redis-server is missing (`apt-get install redis-server`)");
@@ -148,6 +152,7 @@ fn an_export_fails_if_its_source_evicts_keys_meanwhile() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn other_programs_give_and_take_keys() {
     if !has_tool("redis-cli", &["--version"]) {
         return not_tested("redis-cli is missing (`apt-get install redis-tools`)");
@@ -197,6 +202,7 @@ fn rescued(directory: &Path, file: &Path) -> (Content, String) {
 /// Two of three nodes are lost, and with them the majority of the coordinators. The one that is
 /// left was the head, which is the last to hear what is committed.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_last_disk_of_a_chain_has_every_acknowledged_write() {
     let (mut chain, mut content) = (Cluster::start(3), content());
     let (left, file) = (directory(&chain, 0), chain.dir.path().join("keys"));
@@ -219,6 +225,7 @@ fn the_last_disk_of_a_chain_has_every_acknowledged_write() {
 
 /// One of three nodes is lost before anything is written. So the other two have all of it.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_last_disk_of_a_ring_has_the_keys_of_its_node() {
     let (mut ring, mut content) = (Cluster::of(Protocol::Ring, 3), content());
     let (left, file) = (directory(&ring, 1), ring.dir.path().join("keys"));

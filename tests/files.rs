@@ -67,6 +67,7 @@ fn the_cluster_file_and_its_key_are_written_through_links() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_export_that_is_killed_leaves_nothing() {
     let cluster = Cluster::start(1);
     let backups = cluster.dir.path().canonicalize().unwrap().join("backups");
@@ -102,6 +103,7 @@ fn a_file_on_standard_output_is_all_that_is_there() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_backup_comes_through_pipes_and_gzip() {
     let cluster = Cluster::start(1);
     let (dir, mut connection) = (cluster.dir.path(), cluster.connect(0));
@@ -152,6 +154,7 @@ fn a_cluster_is_found_however_it_is_named_and_saved() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_certificate_and_its_key_are_taken_as_windows_saves_them() {
     if !has_tool("openssl", &["version"]) {
         return;

@@ -92,6 +92,20 @@ fn count(mut client: Client, counted: &AtomicU64, stop: &AtomicBool) {
 }
 
 #[test]
+fn a_prefix_moves_to_a_new_chain() {
+    let cluster = grown(1);
+    fill(&cluster, "a:", 20);
+    fill(&cluster, "b:", 10);
+    cluster.move_keys(2, "--prefix a:");
+    eventually("the keys have moved", || cluster.sizes() == [10, 20]);
+    assert!(cluster.operate("chains --key a:1").unwrap().starts_with("chain 2,"));
+    for node in [0, 1] {
+        assert_eq!(ask(&cluster, node, "MGET a:7 b:3; DBSIZE"), "[7 3]; 30");
+    }
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn keys_go_to_a_new_chain_and_back_while_a_client_counts_and_heads_are_killed() {
     let mut cluster = with_long_deadline(Protocol::Chain, &["--nodes", "3"]);
     cluster.until_newest_level();
@@ -128,6 +142,7 @@ fn keys_go_to_a_new_chain_and_back_while_a_client_counts_and_heads_are_killed() 
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_move_that_would_split_a_script_is_refused_and_another_is_cancelled() {
     let cluster = grown(1);
     fill(&cluster, "a:", 10);
@@ -160,6 +175,7 @@ fn a_move_that_would_split_a_script_is_refused_and_another_is_cancelled() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_move_right_after_a_cancelled_one_has_its_own_outcome() {
     let cluster = grown(1);
     // The order of the cancelled move stays open only briefly, so try several times.
@@ -174,6 +190,7 @@ fn a_move_right_after_a_cancelled_one_has_its_own_outcome() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_move_waits_for_the_first_chain_and_then_has_its_own_outcome() {
     let mut cluster = grown(1);
     fill(&cluster, "a:", 1);
@@ -193,6 +210,7 @@ fn a_move_waits_for_the_first_chain_and_then_has_its_own_outcome() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_check_does_not_take_the_outcome_of_a_shorter_one() {
     let cluster = grown(1);
     cluster.begin_move(0, "1 2 -1 a: 0 16383 CHECK 120000");
@@ -201,6 +219,7 @@ fn a_check_does_not_take_the_outcome_of_a_shorter_one() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn blocked_clients_watches_subscribers_and_functions_outlast_a_move() {
     let cluster = grown(1);
     let library = "#!lua~name=l\nredis.register_function('f',function()~return~7~end)";
@@ -226,6 +245,7 @@ fn blocked_clients_watches_subscribers_and_functions_outlast_a_move() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_database_moves_with_its_deadlines_and_is_restored_into_its_chain() {
     let cluster = grown(1);
     ask(&cluster, 0, "SET k zero; SELECT 1; SET k one EX 1000; RPUSH l a b; SET soon 1 PX 1500");
@@ -254,6 +274,7 @@ fn a_database_moves_with_its_deadlines_and_is_restored_into_its_chain() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_that_is_added_by_editing_the_file_serves_nothing() {
     let mut cluster = Cluster::start(1);
     let node = "[[node]]\nid = 2\nchain = 2\nudp = \"127.0.0.1:1\"\nresp = \"127.0.0.1:1\"\n\
@@ -269,6 +290,7 @@ fn a_chain_that_is_added_by_editing_the_file_serves_nothing() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn status_names_chains_whose_functions_differ() {
     let mut cluster = with_long_deadline(Protocol::Chain, &["--nodes", "2", "--chains", "2"]);
     cluster.until_newest_level();
@@ -287,6 +309,7 @@ fn status_names_chains_whose_functions_differ() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn subscribers_that_may_lack_a_removed_chains_messages_are_closed() {
     let cluster = grown(1);
     cluster.move_keys(2, "--prefix b:");
@@ -310,6 +333,7 @@ fn a_chain_that_never_ran_is_removed() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_that_has_missed_a_new_chain_gives_no_count_and_asks_for_a_restart() {
     let mut cluster = Cluster::start(3);
     cluster.until_newest_level();
@@ -346,6 +370,7 @@ fn a_node_that_has_missed_a_new_chain_gives_no_count_and_asks_for_a_restart() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_blocked_client_outlasts_moves_that_are_more_than_a_deadline_apart() {
     const DEADLINE: Duration = Duration::from_secs(4);
     let mut cluster = grown(1);
@@ -363,6 +388,7 @@ fn a_blocked_client_outlasts_moves_that_are_more_than_a_deadline_apart() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_script_without_keys_that_would_go_to_a_third_chain_stops_a_move() {
     let cluster = with_long_deadline(Protocol::Chain, &["--nodes", "3", "--chains", "3"]);
     cluster.until_newest_level();
@@ -379,6 +405,7 @@ fn a_script_without_keys_that_would_go_to_a_third_chain_stops_a_move() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn commands_with_a_file_that_lacks_a_chain_change_and_save_nothing() {
     let mut cluster = with_long_deadline(Protocol::Chain, &["--nodes", "1"]);
     cluster.until_newest_level();
@@ -401,6 +428,7 @@ fn commands_with_a_file_that_lacks_a_chain_change_and_save_nothing() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_is_recovered_from_an_old_view_while_others_know_more_or_are_down() {
     let mut cluster = Cluster::made(&["--nodes", "9", "--chains", "3"]);
     cluster.until_healthy();

@@ -16,6 +16,7 @@ fn words(out: &Output) -> String {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn users_come_to_a_running_node_and_the_command_line_says_who_it_is() {
     let cluster = Cluster::start(1);
     let mut before = cluster.connect(0);
@@ -76,6 +77,7 @@ fn users_come_to_a_running_node_and_the_command_line_says_who_it_is() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn administration_is_for_those_who_may() {
     let cluster = Cluster::of(Protocol::Ring, 4);
     user(&cluster.file(), "app", &["--may", "read,write"]);
@@ -97,6 +99,7 @@ fn administration_is_for_those_who_may() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_that_others_reach_lets_nobody_in_by_oversight() {
     let mut cluster = Cluster::start(1);
     cluster.kill(0);
@@ -122,6 +125,7 @@ fn a_node_that_others_reach_lets_nobody_in_by_oversight() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn by_tls_come_whole_values_and_newer_certificates() {
     if !has_tool("openssl", &["version"]) {
         return;
@@ -170,6 +174,7 @@ fn by_tls_come_whole_values_and_newer_certificates() {
 
 /// A handshake of which the rest does not come is held for its stranger, and counts.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn what_strangers_have_sent_of_handshakes_is_counted() {
     const STRANGERS: usize = 20;
     if !has_tool("openssl", &["version"]) {
@@ -199,6 +204,7 @@ fn what_strangers_have_sent_of_handshakes_is_counted() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn clients_show_certificates_where_they_have_to() {
     if !has_tool("openssl", &["version"]) {
         return;
@@ -228,6 +234,7 @@ fn clients_show_certificates_where_they_have_to() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn channel_patterns_hold_in_a_running_node_and_after_its_restart() {
     let mut cluster = Cluster::start(1);
     let publish = |cluster: &Cluster, channel: &str| {

@@ -22,6 +22,7 @@ fn until_healthy(cluster: &Cluster) {
 
 /// The middle, the head and the tail in turn.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_rolling_restart_gives_no_error_and_loses_no_write() {
     let mut cluster = Cluster::start(3);
     let mut count = 0;
@@ -49,6 +50,7 @@ fn a_rolling_restart_gives_no_error_and_loses_no_write() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_member_that_min_copies_needs_does_not_leave() {
     let mut cluster = Cluster::start(3);
     answer(|| cluster.connect(0).set::<_, _, ()>("k", 1));

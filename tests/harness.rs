@@ -593,6 +593,7 @@ fn missing(name: &str, args: &[&str]) -> Option<String> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_missing_python_package_is_not_called_a_missing_python() {
     assert_eq!(missing("no-such-tool", &[]).unwrap(), "no-such-tool is not installed");
     if has_tool("python3", &["--version"]) {

@@ -178,6 +178,7 @@ fn released_commands_flags_and_variables_are_there() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn released_exit_codes_mean_the_same() {
     let (mut found, mut cluster) = (Found::new("exit"), Cluster::start(3));
     let file = cluster.file().to_str().unwrap().to_string();
@@ -295,6 +296,7 @@ fn released_redis_commands_and_settings_are_there() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn released_fields_of_reports_are_there() {
     let mut found = Found::new("json");
     found.add_output("check", &["check", "--json", "chain-reads"]);
@@ -327,6 +329,7 @@ fn released_fields_of_reports_are_there() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn released_fields_of_a_benchmark_are_there() {
     let (mut found, dir) = (Found::new("bench"), tempfile::tempdir().unwrap());
     let file = dir.path().join("bench.json");

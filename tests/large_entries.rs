@@ -30,11 +30,13 @@ fn write_behind_a_node(protocol: Protocol, mebibytes: usize, await_copy: fn(&Clu
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_returning_member_catches_up_with_a_large_entry() {
     write_behind_a_node(Protocol::Chain, 34, |cluster| drop(cluster.until_role(1, 2, "tail")));
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_returning_replica_of_a_ring_gets_a_large_value() {
     write_behind_a_node(Protocol::Ring, 16, |cluster| {
         eventually("the value has arrived", || {
@@ -46,6 +48,7 @@ fn a_returning_replica_of_a_ring_gets_a_large_value() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_trace_with_a_large_entry_replays() {
     let mut cluster = Cluster::traced(Protocol::Chain, 2);
     await_limits(&cluster);
@@ -57,6 +60,7 @@ fn a_trace_with_a_large_entry_replays() {
 
 /// A node accepts 96 bytes of weight for each byte of a large message, and 16 GiB in all.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_shortest_rows_of_a_transfer_are_light_enough() {
     let row = (Key::Tombstone("abc".into()), Row::Tombstone { index: 1 });
     let changes = Changes { since: 1, from: 1, changes: vec![vec![row; 1000]] };

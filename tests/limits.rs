@@ -61,6 +61,7 @@ fn refusal(result: RedisResult<()>) -> String {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn long_scripts_that_turn_out_to_write_do_not_fail_each_other() {
     let cluster = one_node(Protocol::Chain, |file| {
         let text = fs::read_to_string(file).unwrap();
@@ -88,6 +89,7 @@ fn long_scripts_that_turn_out_to_write_do_not_fail_each_other() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_value_may_be_as_long_as_the_setting_says() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let (cluster, long) = (start(protocol, false), vec![7_u8; 3 * MIB + 1]);
@@ -100,6 +102,7 @@ fn a_value_may_be_as_long_as_the_setting_says() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn large_reads_see_earlier_writes_and_keep_their_place_in_a_pipeline() {
     let cluster = start(Protocol::Chain, false);
     for node in 0..3 {
@@ -124,6 +127,7 @@ fn large_reads_see_earlier_writes_and_keep_their_place_in_a_pipeline() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_long_transaction_keeps_the_order_of_all_kinds_of_steps() {
     let (cluster, key) = (start(Protocol::Chain, false), "k".repeat(400));
     let (mut pipe, mut expected) = (redis::pipe(), Vec::new());
@@ -137,6 +141,7 @@ fn a_long_transaction_keeps_the_order_of_all_kinds_of_steps() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn scripts_that_read_are_not_logged_and_many_keys_are_one_entry() {
     let cluster = start(Protocol::Chain, false);
     let mut connection = cluster.connect(2);
@@ -156,6 +161,7 @@ fn scripts_that_read_are_not_logged_and_many_keys_are_one_entry() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn calls_of_a_function_with_no_writes_are_not_logged() {
     let cluster = start(Protocol::Chain, false);
     let mut connection = cluster.connect(2);
@@ -173,6 +179,7 @@ fn calls_of_a_function_with_no_writes_are_not_logged() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn any_node_kills_a_script_and_the_trace_replays() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let mut cluster = start(protocol, true);
@@ -198,6 +205,7 @@ fn any_node_kills_a_script_and_the_trace_replays() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn lowered_limits_ask_for_a_restart_and_hide_nothing_from_an_export() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let mut cluster = one_node(protocol, |file| extend(file, ""));
@@ -231,6 +239,7 @@ fn lowered_limits_ask_for_a_restart_and_hide_nothing_from_an_export() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn pops_with_large_replies_wait_for_memory_and_lose_nothing() {
     assert!((0..3).any(|_| large_pops_are_seen_waiting()), "no pop was seen to wait");
 }
@@ -266,6 +275,7 @@ fn large_pops_are_seen_waiting() -> bool {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn scripts_that_are_found_late_count_for_the_size_of_a_transaction() {
     let cluster =
         one_node(Protocol::Chain, |file| extend(file, "[limits]\ncommand-size = '6 MiB'"));

@@ -27,6 +27,7 @@ fn udp(cluster: &Cluster, node: usize) -> String {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_lower_min_copies_is_said_on_both_sides() {
     let mut cluster = Cluster::start(3);
     cluster.restart_with(2, |text| text.replacen("\n[", "\nmin-copies = 1\n\n[", 1));
@@ -54,6 +55,7 @@ fn a_lower_min_copies_is_said_on_both_sides() {
 
 /// Nodes that do not agree on leases refuse each other's datagrams, and yet say why.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn another_lease_isolates_a_node_and_both_sides_say_so() {
     let mut cluster = Cluster::start(3);
     let (first, third) = (udp(&cluster, 0), udp(&cluster, 2));
@@ -71,6 +73,7 @@ fn another_lease_isolates_a_node_and_both_sides_say_so() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_wrong_address_is_named_where_it_stands_and_strangers_are_counted() {
     let mut cluster = Cluster::start(3);
     let first = udp(&cluster, 0);

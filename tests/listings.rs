@@ -66,11 +66,13 @@ fn what_was_acknowledged_is_listed_at_once(cluster: &Cluster) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn of_a_chain() {
     what_was_acknowledged_is_listed_at_once(&Cluster::of(Protocol::Chain, 3));
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn of_two_chains() {
     let options = &["--nodes", "4", "--chains", "2"];
     let setup = Setup { protocol: Protocol::Chain, options, ..Setup::default() };
@@ -78,6 +80,7 @@ fn of_two_chains() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn of_a_ring() {
     what_was_acknowledged_is_listed_at_once(&Cluster::of(Protocol::Ring, 3));
 }

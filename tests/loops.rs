@@ -47,6 +47,7 @@ fn count_side_by_side(cluster: &Cluster) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn connections_on_other_loops_reach_every_chain_and_the_ring() {
     let two_chains = ["--nodes", "4", "--chains", "2"];
     for (protocol, options) in [(Protocol::Chain, &two_chains[..]), (Protocol::Ring, &[])] {
@@ -61,6 +62,7 @@ fn connections_on_other_loops_reach_every_chain_and_the_ring() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_has_one_loop_unless_its_own_file_asks_for_more() {
     let mut cluster = Cluster::start(3);
     cluster.restart_with(1, |text| format!("loops = 2\n{text}"));

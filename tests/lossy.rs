@@ -29,6 +29,7 @@ pub fn relayed(mut cluster: Cluster, faults: &Faults) -> (Cluster, Links) {
 
 /// A ballot takes 0.6 s here, and a proposer waits 0.2 s at first.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_view_is_decided_over_slow_links() {
     let (mut cluster, links) = linked(Protocol::Chain, &Faults::default());
     answer(|| cluster.connect(0).set::<_, _, ()>("k", 1));
@@ -40,6 +41,7 @@ fn a_view_is_decided_over_slow_links() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_sole_coordinator_removes_a_member_that_only_its_predecessor_cannot_reach() {
     let cluster = Cluster::made(&["--nodes", "3", "--coordinators", "1"]);
     let (cluster, links) = relayed(cluster, &Faults::default());
@@ -50,6 +52,7 @@ fn a_sole_coordinator_removes_a_member_that_only_its_predecessor_cannot_reach() 
 
 /// No write is under way, so no neighbour can report it.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_member_that_receives_nothing_is_removed_and_comes_back() {
     let (cluster, links) = linked(Protocol::Chain, &Faults::default());
     cluster.until_role(1, 2, "tail");
@@ -83,11 +86,13 @@ fn a_slow_transfer_completes(protocol: Protocol) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_large_value_passes_a_distant_chain() {
     a_slow_transfer_completes(Protocol::Chain);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_large_value_passes_a_distant_ring() {
     a_slow_transfer_completes(Protocol::Ring);
 }
@@ -135,11 +140,13 @@ fn a_mebibyte_survives(protocol: Protocol) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_mebibyte_survives_a_chain_whose_links_lose_two_percent_and_reorder() {
     a_mebibyte_survives(Protocol::Chain);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_mebibyte_survives_a_ring_whose_links_lose_two_percent_and_reorder() {
     a_mebibyte_survives(Protocol::Ring);
 }
@@ -177,11 +184,13 @@ fn writes_pass_a_narrow_path(protocol: Protocol) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn writes_of_any_size_pass_a_chain_whose_links_drop_long_datagrams() {
     writes_pass_a_narrow_path(Protocol::Chain);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn writes_of_any_size_pass_a_ring_whose_links_drop_long_datagrams() {
     writes_pass_a_narrow_path(Protocol::Ring);
 }
@@ -196,6 +205,7 @@ fn members(cluster: &Cluster) -> (Vec<usize>, Option<u64>) {
 /// Whichever link it is, one of its two nodes is left out, and stays out until the link is whole.
 /// Clients are served at both members meanwhile, and operators are told.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_comes_to_rest_where_a_link_stays_cut() {
     /// A node that had to wait once, and no longer, would be back by then.
     const REST: Duration = Duration::from_secs(4);

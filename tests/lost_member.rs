@@ -74,6 +74,7 @@ fn node_1_dies_alone(cluster: &mut Cluster) -> bool {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_begins_anew_from_older_data_by_an_operators_word() {
     let mut cluster = Cluster::start(3);
     restart_with_one_copy(&mut cluster);

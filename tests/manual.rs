@@ -11,7 +11,7 @@
 //!   command contains that text, and `reset`, which ends all servers and empties the directory.
 //!   `$TOML` is the last `toml` block before the step.
 //!
-//! `cargo run --release --` runs the program that was built for these tests, as `chainring` does.
+//! `cargo run --` runs the program that was built for these tests, as `chainring` does.
 //! Servers such as `chainring node` keep running in the background. Addresses and ports are
 //! replaced by free ones on loopback, clusters get longer timeouts, and every prompt is answered
 //! with the same password.
@@ -32,7 +32,7 @@ use std::path::Path;
 /// The beginnings of the commands that the test of their page does not run, and the reasons.
 const NOT_RUN_HERE: [(&str, &str); 5] = [
     ("cargo install --locked --path .", "it builds the program that these tests run"),
-    ("cargo test --release --workspace", "it runs these tests"),
+    ("cargo test --workspace", "it runs the first tier of these tests"),
     ("sudo systemctl enable ", "it needs systemd; the tests of `service` run the unit's command"),
     ("sudo sysctl -w net.core.", "it changes the machine"),
     (RE_BOOTSTRAP, "the test of `lost_member` runs it, in a chain that has lost its only member"),
@@ -53,6 +53,7 @@ macro_rules! pages {
         const PAGES: &[&str] = &[$($path,)+];
         $(
             #[test]
+            #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
             fn $test() {
                 run($path);
             }
@@ -116,6 +117,7 @@ fn every_page_with_commands_is_run_and_every_exception_is_needed() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 #[should_panic(expected = "page.md:2: `chainring --version`")]
 fn a_command_that_prints_something_else_fails_its_page() {
     let steps = page::parse("page.md", "```sh\nchainring --version  # prints: etcd\n```\n");

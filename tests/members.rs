@@ -104,6 +104,7 @@ fn a_node_joins_a_ring_with_the_key_and_one_address() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn joins_on_two_machines_get_two_numbers_and_a_forgotten_node_stays_away() {
     let cluster = Cluster::start(1);
     let line = format!("join --from {}", read(&cluster.file()).nodes[0].udp);
@@ -159,6 +160,7 @@ fn a_node_that_was_moved_tells_the_others_where_it_is() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_move_with_an_old_file_follows_the_moves_that_the_node_has_heard_of() {
     let mut cluster = Cluster::start(3);
     cluster.until_newest_level();

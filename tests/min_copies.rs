@@ -75,6 +75,7 @@ fn until_settled(cluster: &Cluster) {
 /// suspected after less than the pause. No view has fewer than two members, views come to an end,
 /// and what was acknowledged is there.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn pauses_leave_no_member_alone() {
     const ROUNDS: usize = 10;
     /// A pause makes so many views: without the member, with it as the learner, with it as the
@@ -142,6 +143,7 @@ fn pauses_leave_no_member_alone() {
 /// Three copies are to be kept, and one of three dies: writes wait for it, until an operator says
 /// that it will not come back; and when it does, there are three again.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_operator_gives_up_a_member_for_want_of_which_writes_wait() {
     let mut cluster = Cluster::start(3);
     restart_with(&mut cluster, "min-copies = 3\n", None);
@@ -191,6 +193,7 @@ fn an_operator_gives_up_a_member_for_want_of_which_writes_wait() {
 /// One of three has been left out when three copies are asked for. No member takes a write then, so
 /// nothing has happened; and when the third one is back, writes go on.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_write_that_no_member_takes_changes_nothing() {
     let mut cluster = Cluster::start(3);
     let mut connection = cluster.connect(0);
@@ -220,6 +223,7 @@ fn a_write_that_no_member_takes_changes_nothing() {
 
 /// With `min-copies = 1` a chain goes on with one member, and says so.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn one_copy_is_a_choice_that_is_said_aloud() {
     let mut cluster = Cluster::start(3);
     restart_with(&mut cluster, "min-copies = 1\n", None);
@@ -231,6 +235,7 @@ fn one_copy_is_a_choice_that_is_said_aloud() {
 /// Two of three coordinators are gone: the log of the node that is left names the cause, and so
 /// does `status`.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_lost_majority_of_coordinators_is_named() {
     let mut cluster = Cluster::start(3);
     cluster.kill(1);

@@ -154,6 +154,7 @@ fn piped(file: &Path) -> Redis {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_export_of_a_redis_goes_back_into_a_redis() {
     let Some((mut redis, dir)) = filled() else { return };
     let file = dir.path().join("keys");
@@ -166,6 +167,7 @@ fn an_export_of_a_redis_goes_back_into_a_redis() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_refuses_what_it_cannot_hold_before_it_writes() {
     let Some((redis, dir)) = filled() else { return };
     let (file, ring) = (dir.path().join("keys"), Cluster::of(Protocol::Ring, 1));
@@ -183,6 +185,7 @@ fn a_ring_refuses_what_it_cannot_hold_before_it_writes() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_type_moves_into_a_chain_and_out_of_it() {
     let Some((mut redis, dir)) = filled() else { return };
     let [first, live, stored] = ["first", "live", "stored"].map(|name| dir.path().join(name));
@@ -210,6 +213,7 @@ fn every_type_moves_into_a_chain_and_out_of_it() {
 
 /// A second `RPUSH` of the same elements would show in the list.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_list_is_imported_once_when_the_node_dies_in_its_middle() {
     let Some((mut redis, dir)) = filled() else { return };
     redis.ask::<()>("FLUSHALL").unwrap();
@@ -229,6 +233,7 @@ fn a_list_is_imported_once_when_the_node_dies_in_its_middle() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_collection_with_an_element_that_is_too_long_is_named_and_left_out_whole() {
     let Some((mut redis, dir)) = filled() else { return };
     redis.ask::<()>("FLUSHALL").unwrap();
@@ -245,6 +250,7 @@ fn a_collection_with_an_element_that_is_too_long_is_named_and_left_out_whole() {
 /// Redis 6.2 dumped these streams, with groups at the IDs 1 to 5. The first has the entries 2 to 4,
 /// and the second none. The expected counts are those of Redis 7.4.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_groups_of_a_redis_6_stream_get_an_estimate_of_entries_read() {
     let groups = Vec::from_iter((1..=5).flat_map(|id| [0xc0, id, id, 0, 0, 0]));
     let entries = b"\x0f\x01\x10\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\0\xc3.>\x07>\0\0\0\x19\0\x03\x01\
@@ -266,6 +272,7 @@ fn the_groups_of_a_redis_6_stream_get_an_estimate_of_entries_read() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_log_that_would_not_apply_whole_is_refused_before_it_writes() {
     let cluster = Cluster::made(&["--nodes", "2", "--chains", "2"]);
     await_limits(&cluster);
@@ -294,6 +301,7 @@ fn a_log_that_would_not_apply_whole_is_refused_before_it_writes() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_library_that_is_too_long_and_a_setting_are_named() {
     let Some((mut redis, _dir)) = filled() else { return };
     redis.ask::<()>("CONFIG SET notify-keyspace-events Ex").unwrap();

@@ -38,6 +38,7 @@ fn traffic_of_writes(network: &str) -> Traffic {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn entries_cross_a_long_link_about_once() {
     let traffic = traffic_of_writes("regions");
     let ratio = traffic.offered_bytes as f64 / (2 * CLIENTS * WRITES * VALUE) as f64;
@@ -45,6 +46,7 @@ fn entries_cross_a_long_link_about_once() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_sender_does_not_flood_a_narrow_link() {
     let traffic = traffic_of_writes("narrow,rate=20Mbit,queue=30kB");
     assert!(traffic.offered_bytes as usize > 2 * CLIENTS * WRITES * VALUE, "{traffic}");
@@ -52,6 +54,7 @@ fn a_sender_does_not_flood_a_narrow_link() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_joins_a_simulated_network_by_the_usual_commands_and_the_cluster_outlives_it() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let command = |words: &str| {

@@ -24,6 +24,7 @@ fn verdict(cluster: &Cluster) -> (String, Option<i32>) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn status_says_first_how_a_chain_is_and_its_exit_code_does_too() {
     let mut cluster = Cluster::start(3);
     let file = cluster.file();
@@ -111,6 +112,7 @@ fn a_ring_of_two_says_how_many_copies_and_keys_it_has() {
 
 /// A verdict a second, until the pipe has no reader any more.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn status_is_watched_as_long_as_it_is_read() {
     let mut cluster = Cluster::start(1);
     let mut command = chainring();
@@ -141,6 +143,7 @@ fn hints_name_the_program_as_it_was_typed() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn what_a_wrong_join_wrote_can_be_taken_back() {
     let mut cluster = Cluster::start(3);
     let file = cluster.file();
@@ -211,6 +214,7 @@ fn another_cluster_at_a_nodes_address_is_left_alone() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn who_leaves_a_ring_hears_what_that_waits_for() {
     let cluster = Cluster::of(Protocol::Ring, 4);
     let file = cluster.file();
@@ -500,6 +504,7 @@ fn tells(cluster: &Cluster, at: &str, manager: &UnixDatagram) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_check_says_what_it_has_found_and_which_model_was_meant() {
     let out = run(&["check", "chain-raeds"]);
     assert!(said(&out).contains("`chain-reads`"), "{}", said(&out));

@@ -38,6 +38,7 @@ fn has_uncommitted(cluster: &Cluster, node: usize) -> bool {
 
 /// The head has an entry that the tail never got. It becomes a tail in doubt, and teaches.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_of_two_goes_on_when_its_tail_dies_under_a_write() {
     let mut cluster = chain_of_two();
     cluster.kill(1);
@@ -50,6 +51,7 @@ fn a_chain_of_two_goes_on_when_its_tail_dies_under_a_write() {
 
 /// The tail is killed until it starts with entries of which only the head knows the fate.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_of_two_goes_on_when_its_head_dies_while_its_tail_restarts() {
     let mut cluster = chain_of_two();
     for attempt in 0..5 {
@@ -72,6 +74,7 @@ fn a_chain_of_two_goes_on_when_its_head_dies_while_its_tail_restarts() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_that_restarts_after_its_removal_counts_no_false_suspicion() {
     let mut cluster = Cluster::start(3);
     cluster.kill(2);

@@ -15,6 +15,7 @@ fn errors(out: &Output) -> String {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn output_that_cannot_be_written_fails_and_a_closed_pipe_is_quiet() {
     let cluster = Cluster::start(1);
     for (line, code) in [
@@ -42,6 +43,7 @@ fn output_that_cannot_be_written_fails_and_a_closed_pipe_is_quiet() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn what_would_be_ignored_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     for (line, code, why) in [
@@ -107,6 +109,7 @@ impl Redis {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn an_export_of_a_redis_says_what_it_lacks_and_fails() {
     if !has_tool("redis-server", &["--version"]) {
         return;
@@ -143,6 +146,7 @@ fn an_export_of_a_redis_says_what_it_lacks_and_fails() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn an_export_of_a_redis_cluster_has_all_shards() {
     if !has_tool("redis-server", &["--version"]) {
         return;

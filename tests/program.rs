@@ -1,7 +1,7 @@
 //! The program from outside: clusters of real processes, and what its commands and its front door
 //! say. All of this is one test program, because a program a file took minutes to build.
 //!
-//! One file of it: `cargo test --release --workspace --test program went_back`.
+//! All tests of one file: `cargo test --release --test program went_back`.
 
 mod any_node;
 mod backups;

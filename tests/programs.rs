@@ -147,6 +147,7 @@ fn loses_no_job(queue: &str, packages: &Path) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn programs_of_python_run_and_celery_loses_no_job() {
     let Some(packages) = python_packages("python/requirements.txt") else { return };
     let scripts = [
@@ -169,6 +170,7 @@ fn programs_of_python_run_and_celery_loses_no_job() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn arq_and_flask_limiter_run() {
     let Some(packages) = python_packages("python/requirements-redis5.txt") else { return };
     all_pass(&["python/use_arq.py", "python/use_flask_limiter.py"], packages.path());
@@ -176,6 +178,7 @@ fn arq_and_flask_limiter_run() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn programs_of_node_run_and_bullmq_loses_no_job() {
     let Some(packages) = node_packages() else { return };
     let scripts = [
@@ -202,6 +205,7 @@ fn programs_of_node_run_and_bullmq_loses_no_job() {
 /// `CHAINRING_PREVIOUS` names a release to start from. That gives the large key a million elements,
 /// and makes all the kills.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn three_frameworks_lose_no_job_while_a_chain_is_added_and_removed() {
     let packages = python_packages("python/requirements.txt").zip(node_packages());
     let Some((python, node)) = packages else { return };
@@ -221,6 +225,7 @@ fn three_frameworks_lose_no_job_while_a_chain_is_added_and_removed() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_lock_a_rate_limit_and_sessions_run_on_a_ring() {
     if let Some(packages) = python_packages("python/requirements-redis5.txt") {
         all_pass_on(Protocol::Ring, &["python/use_lock.py"], packages.path());
@@ -233,6 +238,7 @@ fn a_lock_a_rate_limit_and_sessions_run_on_a_ring() {
 
 /// Sidekiq is the system's package, `ruby-sidekiq` on Debian.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn sidekiq_runs() {
     if has_tool("sidekiq", &["--version"]) {
         let dir = TempDir::new().expect("a temporary directory");
@@ -265,6 +271,7 @@ fn moves(name: &str, cluster: &Cluster, dir: &Path, arguments: &[&str]) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn the_files_of_redis_and_valkey_are_imported_whole() {
     let servers = [("redis", "6.2"), ("redis", "8.8"), ("valkey", "9.1")];
     let servers: Vec<_> =
@@ -277,6 +284,7 @@ fn the_files_of_redis_and_valkey_are_imported_whole() {
 
 /// `CHAINRING_MOVED_KEYS=1000000` gives the size of a real site.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_server_is_moved_while_it_is_written_to() {
     let Some((valkey, packages)) = server("valkey", "9.1").zip(node_packages()) else { return };
     if has_tool("openssl", &["version"]) {

@@ -14,6 +14,7 @@ fn text(output: Output, code: i32) -> String {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_proof_passes_and_fails_without_a_rule() {
     if !has_tool("z3", &["--version"]) {
         return;
@@ -30,6 +31,7 @@ fn a_proof_passes_and_fails_without_a_rule() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_missing_solver_or_one_that_gives_up_proves_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let prove = || {
@@ -43,6 +45,7 @@ fn a_missing_solver_or_one_that_gives_up_proves_nothing() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn check_searches_a_specification() {
     let reports = text(run(&["check", "spec-purge", "--json"]), 0);
     let report = &serde_json::from_str::<Value>(&reports).unwrap()[0];
@@ -65,6 +68,7 @@ fn wrong_names_and_flags_are_refused() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_explorer_offers_the_steps_of_a_specification() {
     let mut command = chainring();
     command.args(["explore", "spec-chain", "--addr", "127.0.0.1:0"]).stdout(Stdio::piped());

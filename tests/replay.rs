@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Coordinators are traced as well: how they replaced a view is executed again, and how the member
 /// that was left out came back.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_change_of_the_view_replays_step_by_step() {
     let mut cluster = Cluster::traced(Protocol::Chain, 3);
     let mut connection = cluster.connect(1);
@@ -47,6 +48,7 @@ fn a_change_of_the_view_replays_step_by_step() {
 /// A model goes on from where a real run was: the protocol holds, and without the wait for leases a
 /// member that was left out can still answer.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_model_goes_on_from_a_traced_run() {
     let mut cluster = Cluster::traced(Protocol::Chain, 2);
     for value in 0..3 {
@@ -77,6 +79,7 @@ fn a_model_goes_on_from_a_traced_run() {
 
 /// A node that was killed, and left out since, does not answer from where it was.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_model_knows_of_a_traced_run_which_nodes_were_killed() {
     let mut cluster = Cluster::traced(Protocol::Chain, 3);
     let mut connection = cluster.connect(0);
@@ -94,11 +97,13 @@ fn a_model_knows_of_a_traced_run_which_nodes_were_killed() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_with_a_kill_in_it_replays_step_by_step_and_a_forged_one_does_not() {
     a_run_with_a_kill_in_it_replays_and_a_forged_one_does_not(Protocol::Chain);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_with_a_kill_in_it_replays_step_by_step_and_a_forged_one_does_not() {
     a_run_with_a_kill_in_it_replays_and_a_forged_one_does_not(Protocol::Ring);
 }

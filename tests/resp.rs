@@ -5,21 +5,24 @@
 
 /// Makes three tests of each function, one for each [`memory::Path`].
 macro_rules! on_all_paths {
-    ($($name:ident),+ $(,)?) => {$(
+    ($($(#[$attribute:meta])* $name:ident),+ $(,)?) => {$(
         mod $name {
             use crate::resp::memory::Path;
 
             #[tokio::test]
+            $(#[$attribute])*
             async fn batches() {
                 super::$name(Path::Chains(1)).await;
             }
 
             #[tokio::test]
+            $(#[$attribute])*
             async fn level_one() {
                 super::$name(Path::LevelOne(1)).await;
             }
 
             #[tokio::test]
+            $(#[$attribute])*
             async fn operations() {
                 super::$name(Path::Operations).await;
             }

@@ -97,6 +97,7 @@ fn filled(cluster: &Cluster) -> BTreeMap<String, String> {
 /// Each in turn: the member that came back last teaches the next, by what it retained when it was
 /// taught itself.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_member_that_was_away_takes_what_it_missed_and_no_more() {
     let mut cluster = Cluster::start(3);
     let mut model = filled(&cluster);
@@ -116,6 +117,7 @@ fn a_member_that_was_away_takes_what_it_missed_and_no_more() {
 
 /// Where less is retained than was missed, it begins anew, and has the same in the end.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_member_that_missed_more_than_is_retained_begins_anew() {
     let mut cluster = Cluster::start(3);
     cluster.stop();

@@ -103,6 +103,7 @@ fn is_unavailable(error: &RedisError) -> bool {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn ten_nodes_serve_every_key_through_any_node() {
     const KEYS: usize = 100;
     let cluster = ten();
@@ -154,6 +155,7 @@ fn ten_nodes_serve_every_key_through_any_node() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn nobody_notices_that_one_node_is_killed_and_it_returns_from_its_disk() {
     const KEYS: usize = 60;
     let mut cluster = ten();
@@ -215,6 +217,7 @@ fn nobody_notices_that_one_node_is_killed_and_it_returns_from_its_disk() {
 /// All clients write one key, each through a node of its own: none is kept from it, and nothing
 /// counts twice.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn rivals_for_a_key_all_get_on() {
     const RIVALS: usize = 3;
     let cluster = Cluster::of(Protocol::Ring, RIVALS);
@@ -250,6 +253,7 @@ fn rivals_for_a_key_all_get_on() {
 /// A client moves from node to node, and stays for more writes than a register remembers. So each
 /// node keeps a content that is far behind when its turn comes again.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_key_that_changes_hands_leaves_no_write_unknown() {
     const STAY: usize = RECENT + 4;
     let cluster = Cluster::of(Protocol::Ring, 3);
@@ -286,6 +290,7 @@ fn read_on(
 /// Twenty clients read eight values of 1 MiB again and again. They get their replies, and small
 /// operations beside them succeed.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn large_reads_and_small_operations_beside_them_get_on() {
     let values = 8;
     let cluster = Cluster::of(Protocol::Ring, 3);
@@ -320,6 +325,7 @@ fn large_reads_and_small_operations_beside_them_get_on() {
 
 /// Increments go on while one joins and another leaves; none is lost, and none counts twice.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_joins_and_another_leaves_while_clients_go_on() {
     const CLIENTS: usize = 3;
     let mut cluster = Cluster::of(Protocol::Ring, 4);
@@ -413,6 +419,7 @@ fn logged(cluster: &Cluster, what: &str) -> usize {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_hundred_creates_have_three_replicas_each_and_half_of_them_are_deleted() {
     const KEYS: usize = 100;
     let mut cluster = Cluster::set_up(Setup {
@@ -480,6 +487,7 @@ fn holders(cluster: &Cluster, key: &str) -> BTreeSet<usize> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn reads_and_updates_survive_one_replica_and_do_not_notice_a_stranger() {
     let mut cluster = ten();
     let mut connection = cluster.connect(0);
@@ -509,6 +517,7 @@ fn fails_as_unavailable(connection: &mut Connection, key: &str) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_range_that_lost_two_replicas_waits_for_one_of_them() {
     let mut cluster = ten();
     let mut connection = cluster.connect(0);
@@ -539,6 +548,7 @@ fn a_range_that_lost_two_replicas_waits_for_one_of_them() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_range_that_lost_two_replicas_is_reformed_where_an_operator_wants_that() {
     for asked in ["by itself", "--all", "a range"] {
         let by_itself = asked == "by itself";
@@ -601,6 +611,7 @@ fn a_range_that_lost_two_replicas_is_reformed_where_an_operator_wants_that() {
 
 /// Coordinators, members, a removed node and one that comes back: all of it is executed again.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_change_of_the_ring_replays_step_by_step() {
     let mut cluster = Cluster::traced(Protocol::Ring, 4);
     let mut connection = cluster.connect(1);

@@ -226,6 +226,7 @@ fn load(at: SocketAddr, name: &str, done: &AtomicBool, written: &AtomicU64) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn forgers_and_recordings_change_nothing_under_load() {
     let tapped = Tapped::start();
     let (cluster, tap) = (&tapped.cluster, &*tapped.tap);
@@ -281,6 +282,7 @@ fn keys(cluster: &Cluster, node: usize) -> String {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_key_is_exchanged_under_load_without_an_error_and_never_shown() {
     let cluster = Cluster::start(3);
     let key_file = cluster.dir.path().join(config::KEY_FILE);
@@ -335,6 +337,7 @@ fn a_key_is_exchanged_under_load_without_an_error_and_never_shown() {
 
 /// A cluster from before links were sealed has no key file.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_without_the_clusters_key_says_what_to_do_and_one_command_does_it() {
     let mut cluster = Cluster::start(3);
     (0..3).for_each(|node| cluster.kill(node));

@@ -134,6 +134,7 @@ fn count_while(
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn four_nodes_survive_the_failure_of_their_tail_midway() {
     let mut cluster = Cluster::start(4);
     let nodes = cluster.resp.clone();
@@ -142,6 +143,7 @@ fn four_nodes_survive_the_failure_of_their_tail_midway() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn five_nodes_and_five_clients_survive_the_failures_of_the_third_fourth_and_fifth() {
     let mut cluster = Cluster::start(5);
     let nodes = cluster.resp.clone();
@@ -157,6 +159,7 @@ fn five_nodes_and_five_clients_survive_the_failures_of_the_third_fourth_and_fift
 /// are killed one after the other but for the coordinators' majority, and the newcomer has
 /// everything.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_is_extended_midway() {
     let mut cluster = Cluster::start(3);
     let nodes = cluster.resp.clone();
@@ -189,6 +192,7 @@ fn a_chain_is_extended_midway() {
 
 /// A member that is killed comes back by itself when it is started again, and has what it missed.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_killed_member_returns() {
     let mut cluster = Cluster::start(3);
     let nodes = cluster.resp.clone();

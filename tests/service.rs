@@ -28,6 +28,7 @@ fn is_restarted(cluster: &Cluster) -> bool {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_unit_restarts_a_node_for_ever_unless_its_stores_are_refused() {
     assert_eq!((setting("Restart"), setting("StartLimitIntervalSec")), ("on-failure", "0"));
     let mut cluster = Cluster::start(1);
@@ -48,6 +49,7 @@ fn the_unit_restarts_a_node_for_ever_unless_its_stores_are_refused() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn only_an_address_in_use_is_blamed_on_another_node() {
     let address = ([127, 0, 0, 1], 1).into();
     let said = |errno: Errno| TransportError::Bind { address, source: errno.into() }.to_string();

@@ -5,6 +5,7 @@ use redis::{Commands, Value, from_redis_value_ref};
 use std::collections::BTreeSet;
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_random_key_comes_from_any_chain() {
     let cluster = Cluster::made(&["--nodes", "2", "--chains", "2"]);
     let mut connection = cluster.connect(0);
@@ -27,6 +28,7 @@ fn a_random_key_comes_from_any_chain() {
 
 /// The second chain cannot remove its dead member, so its view still has it.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn no_node_of_a_chain_without_a_majority_is_named_as_a_master() {
     let mut cluster = Cluster::made(&["--nodes", "2", "--chains", "2"]);
     let ports = |cluster: &Cluster| -> BTreeSet<u16> {

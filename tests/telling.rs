@@ -71,6 +71,7 @@ fn full_pipe() -> (PipeReader, PipeWriter) {
 /// Node 1's log is a pipe whose reader goes after a line, node 2's is on a full disk, and node 3's
 /// is a pipe that no process reads. A pause then makes all of them speak.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn nodes_outlive_their_logs() {
     let mut cluster = Cluster::start(3);
     cluster.stop();
@@ -109,6 +110,7 @@ fn nodes_outlive_their_logs() {
 
 /// What finds no room costs lines and no time, on standard output as well.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_pipe_that_nobody_reads_holds_up_nothing() {
     let mut cluster = Cluster::of(Protocol::Ring, 1);
     cluster.stop();
@@ -127,6 +129,7 @@ fn a_pipe_that_nobody_reads_holds_up_nothing() {
 
 /// When a reader comes, the log goes on, and says what is missing.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_log_says_how_much_of_it_is_lost() {
     let mut cluster = Cluster::of(Protocol::Ring, 1);
     cluster.stop();
@@ -160,6 +163,7 @@ fn a_log_says_how_much_of_it_is_lost() {
 
 /// A program whose errors have no reader ends as it says it does, and does not panic.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_error_without_a_reader_is_an_error() {
     let (reader, writer) = pipe().expect("a pipe");
     drop(reader);

@@ -36,6 +36,7 @@ const LISTS: [(&str, &str, usize); 4] = [
 ];
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn no_line_is_wider_than_a_hundred_columns() {
     let mut found = Vec::new();
     for file in with_ending("rs") {
@@ -50,6 +51,7 @@ fn no_line_is_wider_than_a_hundred_columns() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn no_function_is_longer_than_a_hundred_lines() {
     let most = |path: &str, name: &str| {
         let list = LISTS.iter().find(|(of, list, _)| *of == path && *list == name);
@@ -168,6 +170,7 @@ fn properties_are_called_the_same_in_the_code_and_the_manual() {
 /// What the pages name as proof of what they say exists: tests by their functions, models by the
 /// catalogue.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn models_and_tests_that_are_named_exist() {
     let functions: BTreeSet<String> =
         with_ending("rs").iter().flat_map(rust::functions).map(|function| function.name).collect();

@@ -76,6 +76,7 @@ fn log(cluster: &Cluster) -> String {
 const HEALTHY: &str = "status --wait healthy";
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_certificate_that_is_not_valid_replaces_no_valid_one() {
     let Some(mut cluster) = stopped() else { return };
     let dir = cluster.dir.path().to_path_buf();
@@ -101,6 +102,7 @@ fn a_certificate_that_is_not_valid_replaces_no_valid_one() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_log_info_and_status_warn_before_a_certificate_ends() {
     let Some(mut cluster) = stopped() else { return };
     certificate(cluster.dir.path(), "node"); // for two days
@@ -117,6 +119,7 @@ fn the_log_info_and_status_warn_before_a_certificate_ends() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_command_line_has_a_client_certificate_of_its_own() {
     let Some(mut cluster) = stopped() else { return };
     let dir = cluster.dir.path().to_path_buf();
@@ -160,6 +163,7 @@ fn the_command_line_has_a_client_certificate_of_its_own() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_missing_certificate_is_not_taken_for_a_running_node() {
     let mut cluster = Cluster::start(3);
     cluster.kill(2);
@@ -170,6 +174,7 @@ fn a_missing_certificate_is_not_taken_for_a_running_node() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_certificate_that_the_cluster_file_names_is_trusted_for_itself() {
     let Some(mut cluster) = stopped() else { return };
     let dir = cluster.dir.path().to_path_buf();
@@ -197,6 +202,7 @@ fn a_certificate_that_the_cluster_file_names_is_trusted_for_itself() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn where_only_one_side_speaks_tls_or_a_certificate_is_of_no_use_that_is_said() {
     let Some(mut cluster) = stopped() else { return };
     let dir = cluster.dir.path().to_path_buf();

@@ -30,6 +30,7 @@ fn torture(protocol: &str, seconds: u32, more: &[&str]) -> String {
 
 /// Its nodes did what the checked handlers do, and in time.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_lives_through_torture() {
     let said = torture("chain", 12, &["--replay"]);
     assert!(said.contains(" steps of the nodes were executed again, and all agree; "), "{said}");
@@ -37,12 +38,14 @@ fn a_chain_lives_through_torture() {
 
 /// Its nodes write no traces, so that a full disk is noticed by their stores.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_lives_through_torture() {
     torture("ring", 12, &[]);
 }
 
 /// Beside each other, under jumping clocks too.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn transactions_queues_and_locks_live_through_torture() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let history = dir.path().join("history.edn").to_string_lossy().into_owned();
@@ -63,6 +66,7 @@ fn transactions_queues_and_locks_live_through_torture() {
 
 /// A limit that no cluster can keep shows that a pause fails the run, and that nothing else does.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn caches_and_subscribers_of_two_chains_are_judged_beside_a_slow_disk() {
     let line = "torture chain --nodes 2 --chains 2 --workload caches,messages,pauses --clients 2 \
                 --slow-disks only --minutes 0.06 --seed 1 --max-pause 0";
@@ -75,6 +79,7 @@ fn caches_and_subscribers_of_two_chains_are_judged_beside_a_slow_disk() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_short_soak_measures_a_node_that_is_never_killed() {
     for protocol in ["chain", "ring"] {
         let out = run(&["torture", protocol, "--soak", "--clients", "1", "--minutes", "0.2"]);
@@ -85,6 +90,7 @@ fn a_short_soak_measures_a_node_that_is_never_killed() {
 
 /// The chain can spare only one of the two nodes.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn of_two_leaves_at_once_the_refused_one_has_no_effect() {
     let options = "torture chain --clients 1 --minutes 0.05 --pairs leave";
     let out = run(&Vec::from_iter(options.split(' ')));
@@ -120,6 +126,7 @@ fn mistakes_get_a_sentence() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_member_whose_data_has_differed_fails_the_run() {
     use std::os::unix::fs::PermissionsExt;
     let dir = tempfile::tempdir().unwrap();

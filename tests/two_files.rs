@@ -56,11 +56,13 @@ fn two_nodes_of_one_number(protocol: Protocol) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn two_nodes_of_one_number_are_two_nodes_to_a_chain() {
     two_nodes_of_one_number(Protocol::Chain);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn two_nodes_of_one_number_are_two_nodes_to_a_ring() {
     two_nodes_of_one_number(Protocol::Ring);
 }
@@ -68,6 +70,7 @@ fn two_nodes_of_one_number_are_two_nodes_to_a_ring() {
 /// The views that node 3 has stored name a node that its file lacks: it starts all the same, also
 /// where all have stopped, and learns of that node from the others.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_starts_with_a_file_from_before_a_join() {
     let mut cluster = Cluster::start(3);
     let before = fs::read_to_string(cluster.file()).unwrap();

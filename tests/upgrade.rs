@@ -132,11 +132,13 @@ fn a_ring_of_format_1_opens_whole() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_of_format_2_opens_whole() {
     opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 2));
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_of_format_2_opens_whole() {
     opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 2));
 }
@@ -153,6 +155,7 @@ fn ends_the_full_stop(cluster: &Cluster) {
 
 /// Format 3 is that of 8f49a4a, the first release.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_of_format_3_opens_whole() {
     ends_the_full_stop(&opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 3)));
 }
@@ -168,11 +171,13 @@ fn the_chain_of_format_3_has_entries_in_doubt() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_of_format_3_opens_whole() {
     ends_the_full_stop(&opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 3)));
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_of_format_4_opens_whole() {
     let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 4));
     for node in 0..3 {
@@ -181,6 +186,7 @@ fn a_chain_of_format_4_opens_whole() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_of_format_4_opens_whole() {
     opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 4));
 }
@@ -198,36 +204,42 @@ fn a_ring_of_format_5_opens_whole() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_of_release_0_1_8_opens_whole() {
     let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, "5-dcc2888"));
     assert!(read_types(&cluster, 1, cluster.dir.path()) > 15);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_of_release_0_1_8_opens_whole() {
     let cluster = opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, "5-dcc2888"));
     assert!(read_types(&cluster, 1, cluster.dir.path()) > 8);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_of_format_6_opens_whole() {
     let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 6));
     assert!(read_types(&cluster, 1, cluster.dir.path()) > 30);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_of_format_6_opens_whole() {
     let cluster = opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 6));
     assert!(read_types(&cluster, 1, cluster.dir.path()) > 8);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_of_release_0_1_9_opens_whole() {
     let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, "6-1eeabf43"));
     assert!(read_types(&cluster, 1, cluster.dir.path()) > 25);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_of_release_0_1_9_opens_whole() {
     let cluster = opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, "6-1eeabf43"));
     assert!(read_types(&cluster, 1, cluster.dir.path()) > 8);
@@ -336,6 +348,7 @@ fn a_released_backup_is_imported_whole() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_released_backup_of_one_moment_is_restored_whole() {
     let restore = ["restore", "moment", "--into"];
     assert!(comes_back_whole(Protocol::Chain, 5, restore) > 15);
@@ -345,6 +358,7 @@ fn a_released_backup_of_one_moment_is_restored_whole() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn exports_and_backups_of_release_0_1_8_come_back_whole() {
     for command in [["import", "backup", "--config"], ["restore", "moment", "--into"]] {
         assert!(comes_back_whole(Protocol::Chain, "5-dcc2888", command) > 15);
@@ -353,6 +367,7 @@ fn exports_and_backups_of_release_0_1_8_come_back_whole() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn exports_and_backups_of_release_0_1_9_come_back_whole() {
     for command in [["import", "backup", "--config"], ["restore", "moment", "--into"]] {
         assert!(comes_back_whole(Protocol::Chain, "6-1eeabf43", command) > 25);

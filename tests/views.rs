@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 /// killed, increments are accepted again, none that was acknowledged is lost, and none counts
 /// twice.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_chain_goes_on_without_its_head_its_middle_or_its_tail() {
     const CLIENTS: usize = 4;
     for victim in 0..3 {
@@ -121,6 +122,7 @@ fn get(connection: &mut Connection, key: &str) -> u64 {
 /// valid-looking lease, a view in which it is the tail, and the old value; and must return nothing
 /// that was overwritten before it was asked.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_member_that_slept_through_its_removal_never_returns_an_old_value() {
     for victim in [2, 0] {
         let cluster = Cluster::start(3);
@@ -191,6 +193,7 @@ fn a_member_that_slept_through_its_removal_never_returns_an_old_value() {
 /// Six nodes, two chains: any node serves any key, lists cover both chains, and each chain loses a
 /// member without the other's knowing.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn two_chains_behind_every_front_door() {
     const KEYS: usize = 60;
     let mut cluster = Cluster::made(&["--nodes", "6", "--chains", "2"]);
@@ -309,6 +312,7 @@ fn a_node_is_added_to_a_running_cluster() {
 
 /// A cluster file as it was before there were coordinators: the chain keeps its members.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_without_coordinators_waits_for_its_members() {
     let mut cluster = Cluster::start(3);
     cluster.stop();

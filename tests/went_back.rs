@@ -165,6 +165,7 @@ fn an_older_copy_is_refused(protocol: Protocol, node: usize) {
 /// Of all disks and parts of disks, at rest and under load, with another node down or not. Some of
 /// these are enough for every day; `CHAINRING_ROLLBACKS=all` tries each, for minutes.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn no_part_of_a_disk_goes_back_unseen() {
     let all = std::env::var_os("CHAINRING_ROLLBACKS").is_some();
     for rollback in (0..96).filter(|number| all || number % 19 == 18).map(Rollback::nth) {
@@ -175,21 +176,25 @@ fn no_part_of_a_disk_goes_back_unseen() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_older_copy_of_a_heads_disk_is_refused() {
     an_older_copy_is_refused(Protocol::Chain, 0);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_older_copy_of_a_middles_disk_is_refused() {
     an_older_copy_is_refused(Protocol::Chain, 1);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_older_copy_of_a_tails_disk_is_refused() {
     an_older_copy_is_refused(Protocol::Chain, 2);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_older_copy_of_a_disk_of_a_ring_is_refused() {
     an_older_copy_is_refused(Protocol::Ring, 2);
 }
@@ -197,6 +202,7 @@ fn an_older_copy_of_a_disk_of_a_ring_is_refused() {
 /// A disk is lost, and `init` makes new stores under the old number, of which the cluster file
 /// names none.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn new_stores_under_an_old_number_are_refused() {
     let mut cluster = Cluster::start(3);
     cluster.stop();
@@ -215,6 +221,7 @@ fn new_stores_under_an_old_number_are_refused() {
 
 /// The nodes that know better are down when the older copy starts, and when it starts once more.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_ends_when_it_learns_later_that_its_disk_went_back() {
     let (mut cluster, _) = Rollback::of(Protocol::Chain, 0).make();
     cluster.restart(0);
@@ -229,6 +236,7 @@ fn a_node_ends_when_it_learns_later_that_its_disk_went_back() {
 
 /// A node that joins is told how far the disks of the others are, without a start of theirs.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_that_joined_knows_the_disks_of_the_others() {
     let mut cluster = Cluster::start(3);
     let file = cluster.file();
@@ -258,6 +266,7 @@ fn without_the_last_write(protocol: Protocol, node: usize, stop: fn(&mut Cluster
 
 /// The witnesses forget what they have seen, as if all had crashed before they heard of the write.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_member_that_lacks_a_committed_entry_ends_though_no_witness_knows() {
     for node in [0, 2] {
         let mut cluster = without_the_last_write(Protocol::Chain, node, Cluster::stop);
@@ -284,6 +293,7 @@ fn has_logged(cluster: &Cluster, node: usize, words: &str) -> bool {
 
 /// A ring has only its witnesses to find that out.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_that_stops_tells_the_others_how_far_its_disk_is() {
     let mut cluster = without_the_last_write(Protocol::Ring, 0, Cluster::stop);
     cluster.restart(1);
@@ -294,6 +304,7 @@ fn a_node_that_stops_tells_the_others_how_far_its_disk_is() {
 
 /// The older copy runs first, and a client keeps asking it while a node that knows better starts.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_older_copy_answers_nothing_with_the_help_of_a_node_that_knows_better() {
     let (mut cluster, _) = Rollback::of(Protocol::Ring, 0).make();
     cluster.restart(0);

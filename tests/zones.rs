@@ -33,16 +33,19 @@ fn lose_each_zone(cluster: &mut Cluster) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn two_chains_serve_all_keys_without_any_zone() {
     lose_each_zone(&mut six_nodes(Protocol::Chain, &["--chains", "2", "--zones", "3"]));
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_serves_all_keys_without_any_zone() {
     lose_each_zone(&mut six_nodes(Protocol::Ring, &["--zones", "3"]));
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_that_serves_gets_zones() {
     let mut cluster = six_nodes(Protocol::Ring, &[]);
     cluster.until_newest_level();
@@ -58,6 +61,7 @@ fn a_ring_that_serves_gets_zones() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn status_names_the_zone_that_a_chain_needs() {
     let cluster = Cluster::made(&["--nodes", "3", "--zones", "2"]);
     eventually("status names it", || {
@@ -69,6 +73,7 @@ fn status_names_the_zone_that_a_chain_needs() {
 
 /// A node that has never answered may be of a release that cannot read zones.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_zone_is_refused_until_all_nodes_have_agreed_on_their_level() {
     let mut cluster = Cluster::create(Setup::default());
     (0..2).for_each(|node| cluster.restart(node));

@@ -13,14 +13,16 @@ use std::ops::Range;
 
 /// Makes two tests of each function that takes a [`Level`]: `newest` and `level_1`.
 macro_rules! at_each_level {
-    ($($name:ident),+ $(,)?) => {$(
+    ($($(#[$attribute:meta])* $name:ident),+ $(,)?) => {$(
         mod $name {
             #[test]
+            $(#[$attribute])*
             fn newest() {
                 super::$name(crate::Level::NEWEST);
             }
 
             #[test]
+            $(#[$attribute])*
             fn level_1() {
                 super::$name(crate::Level::ONE);
             }

@@ -129,21 +129,25 @@ fn child_deletes_on_a_full_disk() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs root: run `cargo test --release --workspace`")]
 fn a_store_starts_and_deletes_on_a_full_tmpfs() {
     on("tmpfs", "child_deletes_on_a_full_disk");
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs root: run `cargo test --release --workspace`")]
 fn a_store_starts_and_deletes_on_a_full_ext4() {
     on("ext4", "child_deletes_on_a_full_disk");
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs root: run `cargo test --release --workspace`")]
 fn a_store_starts_and_deletes_on_a_full_xfs() {
     on("xfs", "child_deletes_on_a_full_disk");
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs root: run `cargo test --release --workspace`")]
 fn a_store_starts_and_deletes_on_a_full_btrfs() {
     on("btrfs", "child_deletes_on_a_full_disk");
 }
@@ -163,6 +167,7 @@ fn child_grows_by_less_than_it_has() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs root: run `cargo test --release --workspace`")]
 fn on_xfs_a_store_grows_into_less_free_space_than_its_own_size() {
     on("xfs", "child_grows_by_less_than_it_has");
 }
@@ -206,6 +211,7 @@ fn child_reuses_deleted_space() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs root: run `cargo test --release --workspace`")]
 fn deleted_space_counts_as_free_and_takes_large_rows_on_a_full_disk() {
     on("tmpfs", "child_reuses_deleted_space");
 }
@@ -229,6 +235,7 @@ fn child_deletes_from_every_page() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs root: run `cargo test --release --workspace`")]
 fn deletes_may_copy_more_pages_than_a_full_disk_has_left() {
     on("tmpfs", "child_deletes_from_every_page");
 }
@@ -260,21 +267,25 @@ fn child_compacts() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs root: run `cargo test --release --workspace`")]
 fn a_fragmented_store_is_compacted_on_a_full_disk() {
     on("tmpfs", "child_compacts");
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs root: run `cargo test --release --workspace`")]
 fn a_fragmented_store_is_compacted_on_a_full_ext4() {
     on("ext4", "child_compacts");
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs root: run `cargo test --release --workspace`")]
 fn a_fragmented_store_is_compacted_on_a_full_xfs() {
     on("xfs", "child_compacts");
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs root: run `cargo test --release --workspace`")]
 fn a_compaction_on_a_full_btrfs_fails_and_keeps_the_reserved_space() {
     on("btrfs", "child_compacts");
 }
@@ -307,6 +318,7 @@ fn child_opens_after_an_interrupted_compaction() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs root: run `cargo test --release --workspace`")]
 fn an_interrupted_compaction_leaves_space_for_deletes() {
     on("tmpfs", "child_opens_after_an_interrupted_compaction");
 }

@@ -301,6 +301,7 @@ fn damage_in_a_large_store_is_refused() {
 
 /// In this test, checkpoints are triggered only by the limit on writes per journal file.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn short_writes_do_not_pile_up_in_memory() {
     const BATCH: u32 = 1024;
     let dir = quick_dir();
@@ -694,6 +695,7 @@ enum Damage {
 
 /// Every block is damaged in several ways. If the journal still opens, no row may be missing.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn damage_is_refused_or_makes_no_difference() {
     const BLOCK: usize = 4096;
     let dir = quick_dir();

@@ -191,6 +191,7 @@ fn check_cuts(
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_power_cut_leaves_what_was_committed() {
     let _turn = turn();
     let cuts = cut(true);
@@ -201,6 +202,7 @@ fn every_power_cut_leaves_what_was_committed() {
 /// The files outgrow their usual length, and take records in pieces. A stop then leaves a
 /// checkpoint unfinished, and the files shrink after a start with less memory.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_power_cut_leaves_what_was_committed_while_checkpoints_grow_and_shrink() {
     const USUAL: usize = 64 << 10;
     let _turn = turn();
@@ -240,6 +242,7 @@ fn every_power_cut_leaves_what_was_committed_while_checkpoints_grow_and_shrink()
 /// Each value is logged, and later moved to its row, as in a replica. Most rows refer to the log.
 /// Others follow a rotation, and the first value waits until its file has been recycled.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_power_cut_leaves_the_values_that_records_refer_to() {
     const VALUES: usize = 70;
     let _turn = turn();
@@ -368,6 +371,7 @@ fn a_full_disk_ends_the_node_and_loses_nothing() {
 /// Fails each write and sync in turn with EIO: during recovery, journal appends, file rotation,
 /// LMDB commits and growth of the memory map.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn after_one_failed_write_or_sync_everything_that_was_acknowledged_is_there() {
     let _turn = turn();
     for works in [false, true] {

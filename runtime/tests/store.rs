@@ -114,6 +114,7 @@ fn an_absent_key_hides_no_other() {
 /// Applies the same random writes to a disk store, a memory store and a map. Their snapshots and
 /// diverged clones are compared across commits and remaps.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn behaves_as_the_map_does() {
     for seed in 0..6 {
         println!("REPRODUCE WITH seed {seed}");

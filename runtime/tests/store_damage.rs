@@ -263,11 +263,13 @@ fn child_opens_what_is_damaged() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn damage_is_refused_or_makes_no_difference() {
     nothing_is_wrong_in("child_opens_what_is_damaged");
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn damage_to_an_open_store_fails_a_read_or_makes_no_difference() {
     nothing_is_wrong_in("child_damages_what_is_open");
 }

@@ -146,6 +146,7 @@ fn what_swells_when_it_is_decoded_is_dropped() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_good_link_repeats_next_to_nothing() {
     for mtu in [1400, 16_000, 65_507] {
         // Retry, because a descheduled thread looks like packet loss.

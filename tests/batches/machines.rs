@@ -113,16 +113,19 @@ fn decode(run: &Value, answers: &[u8], watched: &mut Option<Version>) -> String 
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_machine_of_the_models_agrees_with_that_of_a_chain() {
     compare_with_chain(Level::NEWEST);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_machine_of_the_models_agrees_with_that_of_a_ring() {
     compare_with_ring(Level::NEWEST);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_machines_agree_at_level_1() {
     compare_with_chain(Level::ONE);
     compare_with_ring(Level::ONE);

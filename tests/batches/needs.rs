@@ -33,6 +33,7 @@ const LINES: &str = "\
     PSUBSCRIBE c*; PUNSUBSCRIBE; SSUBSCRIBE c; SUNSUBSCRIBE; QUIT";
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_command_option_and_field_that_programs_use_is_answered() {
     let cluster = Cluster::start(1);
     let mut client = cluster.connect(0);

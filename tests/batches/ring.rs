@@ -55,6 +55,7 @@ fn a_ring_executes_commands_scripts_and_transactions_on_one_key() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_lists_exports_and_flushes_databases_long_keys_and_deadlines() {
     let mut cluster = ring(Cluster::of(Protocol::Ring, 1));
     let (mut client, long) = (Client::of(&cluster, 0), "k".repeat(3000));
@@ -84,6 +85,7 @@ fn a_ring_lists_exports_and_flushes_databases_long_keys_and_deadlines() {
 
 /// `DBSIZE` counts due keys, and deletes none.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_deletes_due_keys_that_nobody_reads_also_after_a_restart() {
     let mut cluster = ring(Cluster::of(Protocol::Ring, 3));
     let mut client = Client::of(&cluster, 0);
@@ -102,6 +104,7 @@ fn a_ring_deletes_due_keys_that_nobody_reads_also_after_a_restart() {
 
 /// Gateways outbid each other, and build upon each other's proposals.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn each_increment_of_a_hot_key_gets_a_number_of_its_own() {
     let cluster = Cluster::of(Protocol::Ring, 3);
     let count = |number: usize| {

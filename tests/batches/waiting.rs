@@ -37,6 +37,7 @@ fn waiters_are_served_in_order_and_one_that_has_gone_takes_nothing() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_new_waiter_does_not_overtake_earlier_ones() {
     let cluster = Cluster::start(3);
     let [mut first, mut second] = blocked(&cluster, 1, "BLPOP jobs 0");
@@ -54,6 +55,7 @@ fn a_new_waiter_does_not_overtake_earlier_ones() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_push_is_answered_when_waiting_moves_have_passed_its_element_on() {
     let cluster = Cluster::start(3);
     let [mut first] = blocked(&cluster, 0, "BRPOPLPUSH a b 0");
@@ -70,6 +72,7 @@ fn a_push_is_answered_when_waiting_moves_have_passed_its_element_on() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_waiter_is_unblocked_by_its_id() {
     let cluster = Cluster::start(1);
     let (mut waiter, mut operator) = (Client::of(&cluster, 0), Client::of(&cluster, 0));
@@ -85,6 +88,7 @@ fn a_waiter_is_unblocked_by_its_id() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn subscribers_are_counted_at_all_members() {
     let mut cluster = Cluster::start(3);
     let mut clients = [0, 1, 2, 2].map(|node| Client::of(&cluster, node));
@@ -101,6 +105,7 @@ fn subscribers_are_counted_at_all_members() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_sentinel_announces_a_switch_from_a_node_that_is_gone() {
     let mut cluster = Cluster::of(Protocol::Ring, 3);
     let mut client = Client::of(&cluster, 0);
@@ -114,6 +119,7 @@ fn a_sentinel_announces_a_switch_from_a_node_that_is_gone() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_reader_of_a_stream_is_woken_also_after_a_change_of_head() {
     let mut cluster = Cluster::start(3);
     let mut producer = Client::of(&cluster, 1);
@@ -150,6 +156,7 @@ fn subscribers_of_every_node_get_committed_messages_in_order() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_that_has_missed_messages_closes_its_subscribers() {
     let cluster = Cluster::start(3);
     let mut subscriber = Client::of(&cluster, 1);
@@ -163,6 +170,7 @@ fn a_node_that_has_missed_messages_closes_its_subscribers() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_subscription_has_exactly_the_messages_acknowledged_while_it_stood() {
     let cluster = Cluster::start(3);
     await_limits(&cluster);
@@ -188,6 +196,7 @@ fn a_subscription_has_exactly_the_messages_acknowledged_while_it_stood() {
 
 /// Celery waits for a result in this way.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_read_after_an_unconfirmed_subscription_has_the_write_whose_message_that_misses() {
     let cluster = Cluster::start(3);
     await_limits(&cluster);
@@ -224,6 +233,7 @@ fn never_failing_over() -> Cluster {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_lapsed_lease_closes_no_subscriber() {
     let cluster = never_failing_over();
     let [mut subscriber, mut other] = [1, 1].map(|node| Client::of(&cluster, node));
@@ -239,6 +249,7 @@ fn a_lapsed_lease_closes_no_subscriber() {
 
 /// redis-py does not wait for a confirmation before the program goes on to publish.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_subscription_starts_before_it_is_confirmed() {
     let cluster = never_failing_over();
     let [mut subscriber, mut other] = [0, 0].map(|node| Client::of(&cluster, node));
@@ -262,6 +273,7 @@ fn a_subscription_starts_before_it_is_confirmed() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_blocking_pop_learns_its_outcome_after_the_deadline() {
     let cluster = never_failing_over();
     let mut other = Client::of(&cluster, 0);

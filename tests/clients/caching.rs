@@ -21,6 +21,7 @@ fn two_chains() -> Cluster {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn replies_and_pushes_are_those_of_redis() {
     let finder = concat!(env!("CARGO_MANIFEST_DIR"), "/.ci/redis");
     if !has_tool(finder, &[]) || !has_tool("python3", &["--version"]) {
@@ -53,6 +54,7 @@ fn cache_through(cluster: &Cluster, nodes: [usize; 3], act: &dyn Fn(&str)) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn no_stale_value_stays_cached_at_a_head_that_is_cut_off() {
     let (cluster, links) = linked(Protocol::Chain, SETTING);
     cache_through(&cluster, [0, 1, 2], &|word| {
@@ -65,6 +67,7 @@ fn no_stale_value_stays_cached_at_a_head_that_is_cut_off() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn no_stale_value_stays_cached_in_either_chain_when_a_tail_pauses() {
     let cluster = two_chains();
     cache_through(&cluster, [2, 3, 4], &|word| match word {

@@ -41,11 +41,13 @@ fn no_queue_adds_deadlines_up(protocol: Protocol) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn no_queue_of_a_chain_adds_deadlines_up() {
     no_queue_adds_deadlines_up(Protocol::Chain);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn no_queue_of_a_ring_adds_deadlines_up() {
     no_queue_adds_deadlines_up(Protocol::Ring);
 }

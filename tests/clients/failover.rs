@@ -94,11 +94,13 @@ fn a_node_without_a_majority_sends_clients_away(protocol: Protocol) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_of_a_chain_without_a_majority_sends_clients_away() {
     a_node_without_a_majority_sends_clients_away(Protocol::Chain);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_of_a_ring_without_a_majority_sends_clients_away() {
     a_node_without_a_majority_sends_clients_away(Protocol::Ring);
 }

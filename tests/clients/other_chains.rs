@@ -34,6 +34,7 @@ fn reply(client: &mut Client, line: &str) -> (String, bool) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_busy_node_that_loses_another_chain_empties_caches_and_closes_subscribers() {
     let ((cluster, links), [far, near]) = (two_chains("2"), [0, 1].map(|it| key_of_chain(it, 2)));
     let mut in_first_chain = subscriber(&cluster, 0, "subscribe c");
@@ -61,6 +62,7 @@ fn a_busy_node_that_loses_another_chain_empties_caches_and_closes_subscribers() 
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_cache_lacks_no_own_write_to_another_chain() {
     let ((cluster, links), key) = (two_chains("2"), key_of_chain(1, 2));
     let (mut cache, mut writes) = (tracker(&cluster, 0, "CLIENT TRACKING ON"), 0);
@@ -78,6 +80,7 @@ fn a_cache_lacks_no_own_write_to_another_chain() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_that_reaches_only_another_chain_closes_its_subscribers() {
     let (cluster, links) = two_chains("3");
     let mut subscribers = ["any", "eventual"].map(|policy| {
@@ -92,6 +95,7 @@ fn a_node_that_reaches_only_another_chain_closes_its_subscribers() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_write_that_waits_does_not_hold_invalidations_back() {
     let cluster = with_long_deadline(Protocol::Chain, &["--nodes", "2", "--chains", "2"]);
     let mut cache = tracker(&cluster, 0, "CLIENT TRACKING ON");
@@ -101,6 +105,7 @@ fn a_write_that_waits_does_not_hold_invalidations_back() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn noloop_hides_no_write_with_an_unknown_outcome() {
     let (cluster, _links) = linked(Protocol::Chain, "min-copies = 3");
     cluster.until_newest_level();

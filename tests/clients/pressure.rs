@@ -66,17 +66,20 @@ fn large_values_get_no_error(protocol: Protocol) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn large_values_get_no_error_on_a_chain() {
     large_values_get_no_error(Protocol::Chain);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn large_values_get_no_error_on_a_ring() {
     large_values_get_no_error(Protocol::Ring);
 }
 
 /// 150 clients ask for 8 MiB each, where all together may hold 64.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn slow_readers_stay_within_the_memory_budget() {
     let small = |file: &Path| {
         let text = std::fs::read_to_string(file).expect("a file of ours");

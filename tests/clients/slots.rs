@@ -22,6 +22,7 @@ fn use_tools(cluster: &Cluster, node: usize) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn cluster_clients_go_on_across_a_move_and_a_failover() {
     let options = ["--nodes", "6", "--chains", "2", "--cluster-mode"];
     let mut cluster = with_long_deadline(Protocol::Chain, &options);

@@ -58,6 +58,7 @@ fn removal(cluster: &Cluster, id: u32) -> (Remote, Members) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_replaced_node_that_is_switched_on_again_does_not_serve() {
     let mut cluster = Cluster::start(2);
     cluster.give_file(0, |text| text);
@@ -73,6 +74,7 @@ fn a_replaced_node_that_is_switched_on_again_does_not_serve() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_last_copy_of_a_write_is_not_replaced() {
     let (protocol, options) = (Protocol::Ring, &["--coordinators", "1"][..]);
     let mut cluster = Cluster::set_up(Setup { protocol, options, ..Setup::default() });
@@ -90,6 +92,7 @@ fn the_last_copy_of_a_write_is_not_replaced() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn nodes_refuse_to_give_up_a_peer_that_they_hear() {
     let cluster = Cluster::of(Protocol::Ring, 3);
     until_healthy(&cluster, "3 of 3 nodes");
@@ -127,6 +130,7 @@ fn nodes_refuse_to_give_up_a_peer_that_they_hear() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_interrupted_replace_is_finished_and_an_older_file_harms_no_node() {
     let mut cluster = Cluster::start(3);
     let (old, path) = (text(&cluster), cluster.file());
@@ -155,6 +159,7 @@ fn an_interrupted_replace_is_finished_and_an_older_file_harms_no_node() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_interrupted_join_or_init_leaves_nothing_behind() {
     let mut cluster = Cluster::start(1);
     cluster.stop();
@@ -185,6 +190,7 @@ fn an_interrupted_join_or_init_leaves_nothing_behind() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_interrupted_first_start_can_be_repeated_and_other_stores_are_kept() {
     let temporary = tempfile::tempdir().unwrap();
     let (dir, path) = (temporary.path(), temporary.path().to_str().unwrap());
@@ -203,6 +209,7 @@ fn an_interrupted_first_start_can_be_repeated_and_other_stores_are_kept() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn nodes_with_empty_volumes_wait_for_the_node_that_knows_better() {
     let mut cluster = Cluster::start(3);
     let without_stores = text(&cluster).replace("\nstore = ", "\n# ");
@@ -236,6 +243,7 @@ fn nodes_with_empty_volumes_wait_for_the_node_that_knows_better() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_interrupted_recover_is_finished_and_the_ring_misses_its_copies() {
     let mut cluster = Cluster::of(Protocol::Ring, 3);
     [2, 3].into_iter().for_each(|id| lose(&mut cluster, id));
@@ -262,6 +270,7 @@ fn an_interrupted_recover_is_finished_and_the_ring_misses_its_copies() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_replaced_node_leaves_a_ring_that_restarts_before_it_detects_the_failure() {
     let mut cluster = Cluster::of(Protocol::Ring, 3);
     until_healthy(&cluster, "3 of 3 nodes");
@@ -274,6 +283,7 @@ fn a_replaced_node_leaves_a_ring_that_restarts_before_it_detects_the_failure() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_with_keys_in_another_database_is_not_restored_into() {
     let cluster = Cluster::of(Protocol::Ring, 1);
     let (backup, into) = (cluster.dir.path().join("backup"), cluster.file());
@@ -288,6 +298,7 @@ fn a_ring_with_keys_in_another_database_is_not_restored_into() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_incomplete_restore_into_a_cluster_can_be_run_again() {
     let cluster = Cluster::start(1);
     let (backup, into) = (cluster.dir.path().join("backup"), cluster.file());
@@ -318,6 +329,7 @@ fn an_incomplete_restore_into_a_cluster_can_be_run_again() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn addresses_that_nobody_can_reach_are_refused() {
     let mut cluster = Cluster::start(2);
     cluster.stop();

@@ -8,6 +8,7 @@ use std::fs::{self, File};
 use std::process::Command;
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_follower_whose_checkpoints_lag_slows_writes_down_and_stays_in_its_chain() {
     if !has_tool("cc", &["--version"]) {
         return;
@@ -33,6 +34,7 @@ fn a_follower_whose_checkpoints_lag_slows_writes_down_and_stays_in_its_chain() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn other_threads_read_cold_rows() {
     const ROWS: usize = 400;
     let value = |at: usize| format!("{at:3000}");

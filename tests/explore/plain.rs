@@ -20,6 +20,7 @@ fn written(args: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_index_lists_each_component_mutant_and_specification() {
     let index = Explorer::start(&[]).get("/");
     let mut names =
@@ -33,6 +34,7 @@ fn the_index_lists_each_component_mutant_and_specification() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_browser_steps_through_a_specification_and_opens_a_mutant_of_a_component() {
     let Some(mut browser) = Browser::start() else { return };
     let explorer = Explorer::start(&["spec-chain"]);
@@ -58,6 +60,7 @@ fn a_browser_steps_through_a_specification_and_opens_a_mutant_of_a_component() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_search_of_a_component_pauses_at_its_limit() {
     let explorer = Explorer::start(&["memory", "--max-states", "50"]);
     assert!(request(&explorer.addr, "POST /.runtocompletion").contains(" 200 "));
@@ -66,6 +69,7 @@ fn the_search_of_a_component_pauses_at_its_limit() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_path_of_a_mutant_of_a_component_is_drawn_and_explored() {
     let systems = components::all();
     let hunt =
@@ -88,6 +92,7 @@ fn the_path_of_a_mutant_of_a_component_is_drawn_and_explored() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn each_specification_with_nodes_has_a_picture() {
     for specification in Specification::all() {
         let name = specification.name();
@@ -98,6 +103,7 @@ fn each_specification_with_nodes_has_a_picture() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_browser_shows_the_state_of_a_failed_proof() {
     if !has_tool("z3", &["--version"]) {
         return;

@@ -31,6 +31,7 @@ fn functions(html: &str) -> Vec<&str> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn each_call_of_the_guided_runs_has_its_handler_and_its_steps_from_the_real_files() {
     let explorer = Explorer::start(&[]);
     for protocol in ["chain", "ring"] {

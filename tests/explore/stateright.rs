@@ -43,6 +43,7 @@ fn workers(explorer: &Explorer) -> Vec<String> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_page_claims_of_no_single_state_that_a_property_holds() {
     let script = Explorer::start(&["chain-one"]).get("/stateright/chain-one/whole/app.js");
     let (_, of_a_state) = script.split_once("function getPropertyForState").expect("it is there");
@@ -50,6 +51,7 @@ fn the_page_claims_of_no_single_state_that_a_property_holds() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_click_takes_a_step_and_both_explorers_link_to_the_same_state() {
     let Some(mut browser) = Browser::start() else { return };
     let explorer = Explorer::start(&["chain-crash"]);
@@ -69,6 +71,7 @@ fn a_click_takes_a_step_and_both_explorers_link_to_the_same_state() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn the_property_that_a_mutant_violates_is_shown() {
     let Some(mut browser) = Browser::start() else { return };
     let explorer = Explorer::start(&["--mutant", "no epoch check"]);
@@ -91,6 +94,7 @@ fn the_property_that_a_mutant_violates_is_shown() {
 
 /// A check calls whichever node of a ring is asked first `n0`.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_answer_comes_from_the_node_that_was_asked() {
     let explorer = Explorer::start(&["ring-write"]);
     let step = |path: &str, action: &str| {
@@ -109,6 +113,7 @@ fn an_answer_comes_from_the_node_that_was_asked() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn searches_and_processes_are_bounded_and_end_with_the_command() {
     let mut explorer = Explorer::start(&["chain-crash", "--max-states", "500"]);
     assert!(request(&explorer.addr, "POST /.runtocompletion").contains(" 200 "));

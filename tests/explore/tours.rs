@@ -55,6 +55,7 @@ fn follow(protocol: &str, wanted: &[&str]) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_browser_follows_the_guided_run_of_the_chain() {
     let wanted = [
         "r0 head no value 1: x = a in memory & append r0 Logs and sends an entry.",
@@ -74,6 +75,7 @@ fn a_browser_follows_the_guided_run_of_the_chain() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_browser_follows_the_guided_run_of_the_ring() {
     let wanted = [
         "prepare n0, n1 & The code: on_prepare & The specification: prepare",
@@ -90,6 +92,7 @@ fn a_browser_follows_the_guided_run_of_the_ring() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_custom_system_opens_in_both_explorers() {
     let explorer = Explorer::start(&["chain", "--replicas", "4", "--ops", "set y 7, get y"]);
     assert_eq!(explorer.page, "/chain,replicas=4,ops=set_y_7+get_y/whole/0");

@@ -28,6 +28,7 @@ fn two_shards() -> Cluster {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn each_chain_has_its_slots_and_counts_only_its_keys() {
     let mut cluster = two_shards();
     let halves = [(0, 8191, 0), (8192, 16383, 1)];
@@ -52,6 +53,7 @@ fn each_chain_has_its_slots_and_counts_only_its_keys() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_setting_is_refused_until_each_slot_has_one_owner() {
     let mut cluster = grown(1);
     fill(&cluster, "a:", 20);
@@ -80,6 +82,7 @@ fn the_setting_is_refused_until_each_slot_has_one_owner() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_scan_finds_the_keys_that_leave_its_chain_meanwhile() {
     let cluster = two_shards();
     fill(&cluster, "k", 200);
@@ -100,6 +103,7 @@ fn a_scan_finds_the_keys_that_leave_its_chain_meanwhile() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_first_chain_gets_new_functions_while_it_has_no_slots() {
     let cluster = two_shards();
     let load = |reply| {
@@ -117,6 +121,7 @@ fn the_first_chain_gets_new_functions_while_it_has_no_slots() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn notifications_and_subscribers_add_up_over_the_shards() {
     let cluster = two_shards();
     ask(&cluster, 0, "CONFIG SET notify-keyspace-events E$");

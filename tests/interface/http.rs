@@ -73,6 +73,7 @@ fn released_routes_of_a_node_are_there() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn released_routes_of_the_explorer_are_there() {
     let arguments = ["explore", "chain-one", "--addr", "127.0.0.1:0", "--max-states", "100"];
     let mut process = Process(chainring().args(arguments).stdout(Stdio::piped()).spawn().unwrap());
@@ -106,6 +107,7 @@ fn add_tls(file: &Path) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn released_metrics_are_there() {
     if !crate::harness::has_tool("openssl", &["version"]) {
         return;

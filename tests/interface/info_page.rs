@@ -24,6 +24,7 @@ fn add_until(fields: &mut BTreeSet<String>, cluster: &Cluster, last: &str) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn the_monitoring_page_names_exactly_the_fields_of_info() {
     if !crate::harness::has_tool("openssl", &["version"]) {
         return;

@@ -21,6 +21,7 @@ fn released_models_are_there() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn released_mutants_are_there() {
     let mut found = Found::new("mutant");
     for arguments in [&["--mutants"][..], &["--mutants", "components"]] {
@@ -30,6 +31,7 @@ fn released_mutants_are_there() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn released_rules_of_specifications_are_there() {
     if !has_tool("z3", &["--version"]) {
         return;

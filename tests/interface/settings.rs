@@ -47,6 +47,7 @@ fn add_key(found: &mut Found, table: &str, key: &str) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn released_settings_are_there() {
     let mut found = Found::new("setting");
     for name in expected("unknown = 0") {

@@ -140,6 +140,7 @@ fn bitmaps(count: usize, first: usize) -> Load {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_bears_large_commands_at_once() {
     let mut cluster = start(Protocol::Chain, false);
     let loads = short_loads(&cluster);
@@ -150,6 +151,7 @@ fn a_chain_bears_large_commands_at_once() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_bears_short_commands_that_make_long_values() {
     let mut cluster = start(Protocol::Ring, false);
     lower(&mut cluster, &[0, 1, 2]);
@@ -157,6 +159,7 @@ fn a_ring_bears_short_commands_that_make_long_values() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn tracked_keys_and_loaded_scripts_keep_to_their_shares() {
     let before_start = Some((|file| set_memory(file, "512MiB")) as fn(&Path));
     let options = &["--nodes", "1"];
@@ -173,6 +176,7 @@ fn tracked_keys_and_loaded_scripts_keep_to_their_shares() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_smallest_node_limits_all_and_the_trace_replays() {
     let mut cluster = start(Protocol::Chain, true);
     lower(&mut cluster, &[2]);
@@ -234,6 +238,7 @@ fn every_load_on_a_ring() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_large_value_takes_at_most_four_times_its_size_at_each_member() {
     const SIZE: usize = 60;
     let (cluster, mut rng) = (start(Protocol::Chain, false), fastrand::Rng::with_seed(1));

@@ -67,7 +67,7 @@ fn step(place: String, line: &str, toml: &str) -> Step {
         exit_code: code.map_or(0, |code| code.trim().parse().expect("an exit code")),
         place,
         machine: machine.to_string(),
-        command: command.trim().replace("cargo run --release -- ", "chainring "),
+        command: command.trim().replace("cargo run -- ", "chainring "),
         prints: comment.strip_prefix("prints: ").unwrap_or_default().trim().to_string(),
         toml: toml.to_string(),
     }

@@ -23,6 +23,7 @@ fn until_node_2_is_slow(cluster: &Cluster) -> String {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn long_links_are_shown_and_only_the_member_with_a_slow_disk_is_named() {
     let browser = Browser::start();
     let (mut cluster, _links) = Cluster::on_network(Protocol::Chain, "regions");
@@ -49,6 +50,7 @@ fn long_links_are_shown_and_only_the_member_with_a_slow_disk_is_named() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_distant_member_is_named_and_a_lossy_link_shows_its_loss() {
     let (cluster, links) = Cluster::on_network(Protocol::Chain, "zones");
     cluster.until_newest_level();

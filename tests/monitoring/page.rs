@@ -28,6 +28,7 @@ pub(super) fn close(browser: Browser) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn the_page_shows_a_chain_before_during_and_after_a_kill() {
     const ROLES: &str = "#picture .role";
     let Some(mut browser) = Browser::start() else { return };
@@ -66,6 +67,7 @@ fn the_page_shows_a_chain_before_during_and_after_a_kill() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn the_page_shows_a_ring_before_during_and_after_a_kill_and_text_stays_text() {
     const ROLES: &str = "#picture .role";
     let Some(mut browser) = Browser::start() else { return };

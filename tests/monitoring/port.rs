@@ -18,6 +18,7 @@ fn names(text: &str) -> BTreeSet<&str> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn promtool_accepts_the_metrics_and_the_rules_which_name_only_metrics_that_exist() {
     if !has_tool("openssl", &["version"]) {
         return;
@@ -65,6 +66,7 @@ fn promtool_accepts_the_metrics_and_the_rules_which_name_only_metrics_that_exist
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_is_ready_while_it_can_commit_and_live_throughout() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let mut cluster = Cluster::of(protocol, 3);
@@ -81,6 +83,7 @@ fn a_node_is_ready_while_it_can_commit_and_live_throughout() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn any_host_is_served_unless_the_environment_lists_some() {
     let statuses = |cluster: &Cluster, host: &str| {
         ["/", "/state.json", "/metrics", "/health/live"].map(|path| {
@@ -102,6 +105,7 @@ fn any_host_is_served_unless_the_environment_lists_some() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn bad_requests_are_refused_and_idle_connections_keep_no_probe_out() {
     let cluster = Cluster::start(1);
     let address = http(&cluster, 0);
@@ -131,6 +135,7 @@ fn bad_requests_are_refused_and_idle_connections_keep_no_probe_out() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn only_a_port_that_the_file_names_has_to_be_free() {
     // Both nodes have the id 1, and so the same default port.
     let [mut cluster, other] = [(); 2].map(|()| Cluster::start(1));

@@ -41,6 +41,7 @@ fn nanos(span: &Value, name: &str) -> u128 {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_collector_gets_the_spans_of_one_write_from_three_nodes() {
     for (protocol, root, children) in [
         (Protocol::Chain, "SET", ["replicate", "sync"]),
@@ -86,6 +87,7 @@ fn a_collector_gets_the_spans_of_one_write_from_three_nodes() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_wrong_url_is_refused_before_a_cluster_is_created() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
@@ -96,6 +98,7 @@ fn a_wrong_url_is_refused_before_a_cluster_is_created() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_exporter_reads_its_environment_and_retries() {
     let collector = TcpListener::bind("127.0.0.1:0").unwrap();
     collector.set_nonblocking(true).unwrap();

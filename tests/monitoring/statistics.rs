@@ -19,6 +19,7 @@ fn counts(cluster: &Cluster, command: &str) -> Option<[f64; 3]> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn commands_and_errors_are_counted_until_they_are_reset() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let cluster = Cluster::of(protocol, 1);
@@ -50,6 +51,7 @@ fn commands_and_errors_are_counted_until_they_are_reset() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_slow_log_has_slow_commands_but_no_passwords_and_no_time_spent_blocked() {
     let cluster = Cluster::start(1);
     let mut client = cluster.connect(0);
@@ -85,6 +87,7 @@ fn the_slow_log_has_slow_commands_but_no_passwords_and_no_time_spent_blocked() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_member_counts_the_keys_that_expire_and_no_others() {
     let mut cluster = Cluster::start(3);
     let mut client = cluster.connect(0);
@@ -103,6 +106,7 @@ fn every_member_counts_the_keys_that_expire_and_no_others() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn redis_cli_finds_the_largest_key_by_memory_usage() {
     if !has_tool("redis-cli", &["--version"]) {
         return;

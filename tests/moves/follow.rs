@@ -50,6 +50,7 @@ impl Import {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_resumed_import_knows_what_its_snapshot_left_out() {
     let Some((mut redis, cluster)) = set_up("1") else { return };
     ["SELECT 16", "RPUSH far a b"].iter().for_each(|line| redis.ask::<()>(line).unwrap());
@@ -59,6 +60,7 @@ fn a_resumed_import_knows_what_its_snapshot_left_out() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_empty_server_in_place_of_the_source_deletes_nothing() {
     let Some((mut redis, cluster)) = set_up("1") else { return };
     let connection = &mut cluster.connect(0);
@@ -79,6 +81,7 @@ fn an_empty_server_in_place_of_the_source_deletes_nothing() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_lagging_replica_in_place_of_the_source_deletes_nothing() {
     let Some((mut redis, cluster)) = set_up("1") else { return };
     let (connection, mut replica) = (&mut cluster.connect(0), source(&cluster));
@@ -96,6 +99,7 @@ fn a_lagging_replica_in_place_of_the_source_deletes_nothing() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_key_that_is_renewed_while_the_source_lags_does_not_expire() {
     let Some((mut redis, cluster)) = set_up("1") else { return };
     let (connection, mut replica) = (&mut cluster.connect(0), source(&cluster));
@@ -117,6 +121,7 @@ fn a_key_that_is_renewed_while_the_source_lags_does_not_expire() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_flush_empties_all_chains_or_none() {
     let Some((mut redis, cluster)) = set_up("2") else { return };
     let import = Import::start(&redis, &cluster, "--follow").says("Caught up");
@@ -138,6 +143,7 @@ fn await_state(cluster: &Cluster, state: &str) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_conflict_ends_the_import_and_is_shown_until_that_is_abandoned() {
     let Some((mut redis, cluster)) = set_up("1") else { return };
     write(&mut redis, &["SET session old"]);
@@ -159,6 +165,7 @@ fn a_conflict_ends_the_import_and_is_shown_until_that_is_abandoned() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_move_finishes_only_at_a_quiet_primary_and_resumes_until_then() {
     let Some((mut redis, cluster)) = set_up("2") else { return };
     let (mut replica, mut orders) = (source(&cluster), 0);
@@ -185,6 +192,7 @@ fn a_move_finishes_only_at_a_quiet_primary_and_resumes_until_then() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_that_is_ahead_skips_what_it_has_and_a_missing_key_is_noticed() {
     let Some((mut redis, cluster)) = set_up("2") else { return };
     let connection = &mut cluster.connect(0);
@@ -203,6 +211,7 @@ fn a_chain_that_is_ahead_skips_what_it_has_and_a_missing_key_is_noticed() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_comparison_names_each_kind_of_difference() {
     let Some((mut redis, _dir)) = super::filled() else { return };
     let cluster = Cluster::start(1);
@@ -224,6 +233,7 @@ fn a_comparison_names_each_kind_of_difference() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_check_finds_out_without_a_snapshot_whether_the_source_can_be_followed() {
     let Some((mut redis, cluster)) = set_up("1") else { return };
     assert!(Import::start(&redis, &cluster, "--follow --check").succeeds());
@@ -233,6 +243,7 @@ fn a_check_finds_out_without_a_snapshot_whether_the_source_can_be_followed() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_idle_source_is_asked_more_often_than_the_cluster_is_written_to() {
     let Some((mut redis, cluster)) = set_up("1") else { return };
     let _import = Import::start(&redis, &cluster, "--follow").says("lag: none");
@@ -249,6 +260,7 @@ fn an_idle_source_is_asked_more_often_than_the_cluster_is_written_to() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_library_is_overwritten_only_with_replace() {
     let Some((mut redis, cluster)) = set_up("1") else { return };
     let connection = &mut cluster.connect(0);
@@ -266,6 +278,7 @@ fn a_library_is_overwritten_only_with_replace() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_source_neither_fails_over_to_the_importer_nor_waits_for_it_to_shut_down() {
     let Some((mut redis, cluster)) = set_up("1") else { return };
     let _import = Import::start(&redis, &cluster, "--follow").says("Caught up");

@@ -6,6 +6,7 @@ use chainring_tools::export::Command;
 use chainring_tools::sorter::{LARGE, Sorter};
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_large_collection_is_written_about_once() {
     for (name, count) in [("HSET", "HLEN"), ("SADD", "SCARD"), ("ZADD", "ZCARD")] {
         let (mut rows, mut index, mut written) = (MemoryRows::default(), 0, 0);

@@ -7,9 +7,11 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 on_all_paths!(
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     who_is_closed_has_a_reply_to_each_command_that_was_read,
     large_replies_that_are_read_come_in_turn_and_those_that_are_not_are_closed,
     a_reply_that_will_not_fit_is_not_read_to_its_end,
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     commands_of_many_small_arguments_let_others_work
 );
 
@@ -45,6 +47,7 @@ async fn ping(client: &mut Client) {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 async fn a_pipeline_that_is_written_before_it_is_read_is_answered() {
     let service = Memory::default();
     service.state().set("k", Some(&[b'x'; 1000]));
@@ -71,6 +74,7 @@ async fn a_pipeline_that_is_written_before_it_is_read_is_answered() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 async fn who_sends_beyond_all_bounds_and_does_not_read_is_told_so_and_closed() {
     let server = TestServer::open(Memory::default(), small()).await;
     let mut client = server.connect().await;
@@ -127,6 +131,7 @@ async fn a_command_that_was_begun_has_to_go_on_and_an_idle_connection_may_stay()
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 async fn unfinished_commands_of_many_share_one_bound() {
     let server =
         TestServer::open(Memory::default(), Limits { command_bytes: 8 * MIB, ..small() }).await;
@@ -245,6 +250,7 @@ fn long_list() -> Vec<u8> {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 async fn long_patterns_are_refused_and_long_lists_let_others_work() {
     let service = with_long_keys();
     let server = TestServer::open(service.clone(), Limits::default()).await;
@@ -279,6 +285,7 @@ async fn long_patterns_are_refused_and_long_lists_let_others_work() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 async fn a_long_list_does_not_keep_the_door_from_closing() {
     let service = with_long_keys();
     let limits = Limits { drain_time: Duration::from_millis(100), ..Limits::default() };

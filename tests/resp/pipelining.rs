@@ -16,6 +16,7 @@ on_all_paths!(
     a_shutdown_lets_operations_in_flight_answer,
     no_tryagain_invites_a_library_to_repeat_a_write_that_was_carried_out,
     what_waits_behind_a_missed_deadline_is_refused_without_a_deadline_of_its_own,
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     long_commands_of_many_clients_wait_for_memory_and_none_is_closed,
     clients_of_sentinels_can_subscribe_to_their_events
 );
@@ -128,6 +129,7 @@ async fn a_client_that_does_not_read_is_not_read(path: Path) {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 async fn what_is_too_large_is_refused_and_nothing_is_stored() {
     let service = Memory::default();
     let server = TestServer::open(service.clone(), Limits::default()).await;
@@ -433,6 +435,7 @@ async fn large_read_in_a_pipeline(path: Path) -> Memory {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 async fn random_pipelines_get_the_same_replies_whether_or_not_they_are_split() {
     for seed in 0..20 {
         let (mut random, mut commands) =

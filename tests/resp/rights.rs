@@ -111,11 +111,13 @@ async fn leaks(path: Path, ways: &[&str], users: Vec<User>) -> BTreeSet<String> 
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 async fn no_command_of_the_table_shows_what_a_user_may_not_read() {
     check_leaks(Path::Chains(1), &WAYS).await;
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 async fn at_level_one_no_command_shows_what_a_user_may_not_read() {
     check_leaks(Path::LevelOne(1), &WAYS[..4]).await;
 }

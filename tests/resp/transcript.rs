@@ -28,6 +28,7 @@ async fn every_command_gets_the_bytes_that_the_transcript_says(path: Path) {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 async fn a_real_node_sends_the_same_bytes() {
     if !is_updating() {
         let transcript = std::fs::read_to_string(file("transcript")).expect("it can be read");

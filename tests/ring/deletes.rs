@@ -48,6 +48,7 @@ fn registers(cluster: &Cluster) -> Vec<(usize, usize)> {
 /// A node misses deletes, deletes that are refused, and writes of new keys. When it is back, the
 /// purges raise its floor above these writes, so it cannot copy them all.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_tombstone_goes_and_every_live_key_gets_its_third_copy() {
     const DELETED: usize = 3000;
     const KEPT: usize = 2000;

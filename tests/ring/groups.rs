@@ -46,6 +46,7 @@ fn reads(cluster: &Cluster, node: usize, round: usize) {
 
 /// With four nodes, each is a replica of only some keys. The one that returns has old values.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn groups_read_the_newest_values_while_a_replica_is_down_or_behind() {
     for nodes in [3, 4] {
         let mut cluster = Cluster::of(Protocol::Ring, nodes);
@@ -61,6 +62,7 @@ fn groups_read_the_newest_values_while_a_replica_is_down_or_behind() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_key_that_has_expired_is_not_read_in_a_group() {
     let cluster = Cluster::of(Protocol::Ring, 3);
     cluster.until_newest_level();
@@ -84,6 +86,7 @@ fn increment_all(mut connection: impl redis::ConnectionLike) -> Vec<Option<u64>>
 
 /// Two nodes compete for every key, while the third loses its promises in crashes.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn groups_write_each_key_once_while_a_replica_crashes() {
     let mut cluster = Cluster::of(Protocol::Ring, 3);
     cluster.until_newest_level();
@@ -123,6 +126,7 @@ fn fence(cluster: &Cluster, node: usize) -> Option<Ballot> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn only_a_crash_leaves_a_fence() {
     let mut cluster = Cluster::of(Protocol::Ring, 3);
     cluster.until_newest_level();
@@ -140,6 +144,7 @@ fn only_a_crash_leaves_a_fence() {
 
 #[cfg(feature = "lab")]
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn groups_and_a_lost_promise_replay_as_steps_of_the_specification() {
     let mut cluster = Cluster::traced(Protocol::Ring, 3);
     cluster.until_newest_level();

@@ -6,6 +6,7 @@ use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
 /// The keys are on nodes 0 to 2 and on two of the removed ones. Nodes 0 and 1 miss their writes,
 /// and are a majority afterwards.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_write_that_one_survivor_has_is_read_without_that_survivor() {
     let options = &["--nodes", "6", "--replicas", "5"];
     let mut cluster =

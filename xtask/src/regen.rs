@@ -73,7 +73,7 @@ fn regenerate(name: &str, arguments: &[String]) -> Anything<()> {
 
 /// Runs tests that write the file which they otherwise compare with.
 fn test(which: &[&str]) -> Command {
-    cargo(&[&["test", "--release", "--workspace", "--quiet"], which].concat())
+    cargo(&[&["test", "--workspace", "--quiet"], which, &["--", "--include-ignored"]].concat())
 }
 
 #[cfg(test)]

@@ -51,7 +51,7 @@ pub fn command(arguments: &[String]) -> Anything<()> {
 fn examine(program: &Path) -> Anything<BTreeSet<String>> {
     let dir = tempfile::tempdir()?;
     let mut tests = cargo(&["test", "--profile", &profile()?, "--workspace", "--test", "program"]);
-    tests.args(["--", "::released_"]);
+    tests.args(["--", "--include-ignored", "::released_"]);
     tests.env("CHAINRING_PROGRAM", program).env("CHAINRING_RECORD", dir.path());
     run(tests.env("CHAINRING_ALL_TOOLS", "1"))?;
     let mut lines = BTreeSet::new();

@@ -229,6 +229,7 @@ fn compare_under_random_commands(seed: u64, level: Level) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn moves_under_random_commands_and_repeated_steps_change_no_answer_and_leave_nothing() {
     for seed in 0..24 {
         compare_under_random_commands(seed, [Level::NEWEST, Level::ONE][seed as usize % 2]);
@@ -338,6 +339,7 @@ fn a_watch_does_not_outlast_a_move() {
 
 /// A forced recovery may leave one chain with any earlier state.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_that_has_gone_back_in_time_leaves_each_key_with_one_owner() {
     let mut first = filled();
     first.order(prefix("a"), 0, Mode::Move);

@@ -330,6 +330,7 @@ fn number(variable: &str) -> Option<u64> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn replies_and_contents_are_those_of_redis() {
     let Some(server) = Server::start("replies", "7.2") else { return };
     let expected = draw::drawn().map(|it| it.name()).chain(thresholds::EXPECTED.split(", "));
@@ -337,6 +338,7 @@ fn replies_and_contents_are_those_of_redis() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn fields_expire_as_in_redis() {
     let Some(server) = Server::start("fields", "8.8") else { return };
     let commands = all().filter(|it| it.group() == "hash" && draw::is_newer(it));
@@ -386,6 +388,7 @@ fn compare_sequences(server: &Server, sequences: u64, steps: Steps, mut expected
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn the_table_describes_commands_as_redis_does() {
     let Some(server) = Server::start("table", "7.2") else { return };
     let (mut redis, mut differences) = (server.connect(), BTreeSet::new());

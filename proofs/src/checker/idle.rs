@@ -130,6 +130,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     fn steps_that_are_not_taken_would_change_nothing() {
         let models = [
             "chain-one",

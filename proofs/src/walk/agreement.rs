@@ -7,6 +7,7 @@ use crate::simulate::dice::SeededRng;
 use crate::{chain, ring};
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_moves_of_a_walk_lead_to_the_same_state_in_its_model() {
     let intact = Lack::from(None);
     for seed in 0..40 {

@@ -1,7 +1,7 @@
 //! Checks that every pair of features or scenarios (such as a crash or a view change) is exercised
 //! together by a default model or a random walk.
 //!
-//! `cargo test --release --workspace --lib pairs -- --nocapture` prints the tables. Each cell
+//! `cargo test -p chainring-proofs pairs -- --ignored --nocapture` prints the tables. Each cell
 //! counts the default models that cover both its row and its column. If no model does, the cell
 //! shows `w` if a random walk covered both, and is otherwise empty.
 
@@ -126,6 +126,7 @@ fn table(protocol: Protocol, seeds: u64) -> (String, Vec<[&'static str; 2]>) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_pair_meets_in_a_model_or_in_a_walk() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let (text, empty) = table(protocol, SEEDS);

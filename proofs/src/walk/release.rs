@@ -86,6 +86,7 @@ where
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_message_that_leaves_too_early_is_caught_by_a_default_model() {
     let intact = Lack::from(None);
     let mut of_chain = waiting(|seed, kinds| {

@@ -35,6 +35,7 @@ fn every_model_holds_with_its_pinned_number_of_states() {
 /// Checks the pinned state counts with stateright's own checker, on a sample of models from
 /// different families and with different `Steps` settings.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_checker_of_stateright_finds_the_pinned_numbers_too() {
     for name in [
         "chain-reads",
@@ -83,6 +84,7 @@ fn breadth_first_and_depth_first_and_our_own_graph_agree() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn pruned_and_unpruned_agree_on_verdicts_and_on_the_set_of_histories() {
     let (mut pruned_states, mut unpruned_states) = (0, 0);
     for setup in small() {
@@ -106,6 +108,7 @@ fn pruned_and_unpruned_agree_on_verdicts_and_on_the_set_of_histories() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn what_was_called_obsolete_stays_obsolete() {
     // A crash makes a middle replica forget the `Durable` message from its predecessor.
     let middle =

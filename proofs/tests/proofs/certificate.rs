@@ -25,6 +25,7 @@ fn certificate(model: &str) -> Certificate {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn what_was_written_is_verified() {
     for name in SMALL {
         let file = [opening(), certificate(name).to_bytes()].concat();
@@ -46,6 +47,7 @@ fn what_was_written_is_verified() {
 
 /// The real protocol's certificate fails for each mutant that the same model catches.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_certificate_fails_for_every_mutant_that_its_model_shows() {
     const MODELS: [&str; 16] = [
         "chain-reads",
@@ -101,6 +103,7 @@ fn a_fault_names_the_step_and_the_way() {
 /// Changing a byte of a certificate makes verification fail, unless the change selects another
 /// action that leads to the same state, or only overstates the distance to a finished state.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_changed_byte_fails() {
     for name in ["chain-one", "chain-lossy", "members-join", "chain-reads"] {
         // Use a separate random generator per model, so that one model's size does not affect
@@ -124,6 +127,7 @@ fn a_changed_byte_fails() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn no_bytes_make_a_verifier_panic_or_work_for_long() {
     let file = [opening(), certificate("chain-lossy").to_bytes()].concat();
     let verify = |bytes: &[u8]| {

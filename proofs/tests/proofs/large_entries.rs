@@ -52,6 +52,7 @@ fn an_entry_larger_than_the_window_survives_a_crash() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_entry_larger_than_the_window_reaches_a_learner() {
     let setup = Setup::new(1, clients()).teaching(8).views(1, 1).without_suspects();
     check(&setup.reached([Reached::HandedOver, Reached::Appended]));

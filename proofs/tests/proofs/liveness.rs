@@ -102,6 +102,7 @@ fn what_only_stalls_is_caught() {
 
 /// A mutant that lacks a liveness mechanism still satisfies every safety property.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn what_only_stalls_breaks_nothing_else() {
     let stalling = [Claim::NoDeadEnd.name(), Claim::CanFinish.name()];
     for mutant in mutants::all().iter().filter(|mutant| mutant.entry.steps == Steps::Fair) {

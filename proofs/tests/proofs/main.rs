@@ -1,6 +1,7 @@
 //! The checker's tests. They are one program, so that the checker is compiled for them once.
 //!
 //! The `#[ignore]` tests repeat `chainring check` with all models or mutants. `.ci/run` runs them.
+//! Other long searches are ignored only in a build with debug assertions.
 
 mod agreement;
 mod assumptions;

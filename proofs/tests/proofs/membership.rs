@@ -61,6 +61,7 @@ fn members_keep_their_word_across_crash_points() {
 
 /// A crash between any two commands of a rollback detector violates no property.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn witnesses_keep_their_word_across_crash_points() {
     let setup = witness::Setup { records: 1, crashes: 1, ..witness::Setup::new(2, []) };
     let model = || setup.model(Without(None), Pruning::Off).crash_points(Order::SaveFirst);

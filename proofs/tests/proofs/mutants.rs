@@ -109,6 +109,7 @@ fn every_broken_rule_is_caught_where_the_intact_protocol_passes() {
 
 /// The batch models are small, so their mutants are tested by default.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_mutant_of_batches_is_caught_and_its_picture_shows_why() {
     let mut all = AnyMutant::all();
     all.retain(|mutant| mutant.entry().name.starts_with("batch-"));
@@ -119,6 +120,7 @@ fn every_mutant_of_batches_is_caught_and_its_picture_shows_why() {
 /// Batches of several commands also catch these mutants, which are normally tested with batches of
 /// one.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn batches_need_what_operations_need() {
     for (lacks, model, property) in [
         (Mechanism::Deduplication, "batch-crash", "strictly serializable"),
@@ -165,6 +167,7 @@ fn a_listing_needs_what_a_read_needs() {
 
 /// Models with three coordinators, one of which may fail, also catch the lease mutants.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn leases_of_three_coordinators_need_what_those_of_one_need() {
     for (lacks, model) in [
         (Mechanism::GrantsAssumed, "chain-lease-acceptor"),
@@ -181,6 +184,7 @@ fn leases_of_three_coordinators_need_what_those_of_one_need() {
 /// Shows that two models with no mutant assigned to them can still detect bugs: the model of
 /// whole-node crashes, and the model of two writers on a ring that is moving keys.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn crashes_of_nodes_and_writers_of_a_moving_ring_have_controls() {
     assert_falls(Mechanism::InstallSynced, "chain-views-node", Claim::Held.name());
     assert_falls(Mechanism::PromiseKept, "ring-pair-writers", Claim::Linearizable.name());

@@ -39,6 +39,7 @@ fn mutants_of(is_of: fn(&Subject) -> bool) -> Vec<Mechanism> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn reductions_hide_no_mutant_of_a_ring() {
     use ring::{Client, InitialRegister, Setup};
     let mutants = mutants_of(|subject| matches!(subject, Subject::Ring(_)));
@@ -59,6 +60,7 @@ fn reductions_hide_no_mutant_of_a_ring() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn reductions_hide_no_mutant_of_a_chain() {
     use chain::{Client, CrashTargets, Setup};
     let mutants = mutants_of(|subject| matches!(subject, Subject::Chain(_)));

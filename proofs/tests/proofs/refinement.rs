@@ -103,6 +103,7 @@ fn a_commit_needs_its_message_and_its_save() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn each_mutant_of_a_specified_rule_fails_refinement_alone() {
     let mut missed = AnyMutant::all();
     missed.retain(|mutant| unspecified(mutant).is_none() && hunt(mutant).is_none());

@@ -145,6 +145,7 @@ fn reachable(setup: &Setup, pruning: Pruning) -> BTreeSet<u64> {
 
 /// The reductions preserve the reachable states of actors, disks and histories.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn whatever_is_left_out_the_same_is_reached() {
     for setup in small() {
         let (all, steps) = (reachable(&setup, Pruning::On), reachable(&setup, Pruning::Steps));
@@ -174,6 +175,7 @@ fn a_write_whose_messages_are_all_spent_never_begins() {
 /// A message that the reductions would prune never has an effect later, even after crashes and view
 /// changes.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn what_was_dropped_would_lead_to_nothing() {
     for setup in smallest() {
         let report = setup.check(None, Pruning::Audit, &Options::default());
@@ -196,6 +198,7 @@ fn a_message_that_leads_to_something_is_not_spent() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn breadth_first_and_depth_first_and_our_own_graph_agree() {
     for setup in small() {
         let search =
@@ -239,6 +242,7 @@ const REFORM: &str = "
 
 /// Force-removing nodes can break linearizability. The documentation shows this run.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_reform_can_lose_an_acknowledged_write() {
     let entry = find("ring-reform").expect("a model of the catalogue");
     let options = Options { search: Search::Breadth, threads: 1, ..Options::default() };

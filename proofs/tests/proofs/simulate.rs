@@ -31,6 +31,7 @@ fn finds(simulation: Simulation, mutants: &[(Mechanism, Claim)]) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn seeds_pass_and_see_what_matters() {
     passes_and_sees(
         Simulation::Chain,
@@ -55,6 +56,7 @@ fn seeds_pass_and_see_what_matters() {
 /// The chain's simulation catches a sample of mutants. `chainring check --simulate chain --mutants`
 /// tries all.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn mutants_are_found_by_a_few_seeds() {
     use Mechanism::*;
     finds(
@@ -76,6 +78,7 @@ fn mutants_are_found_by_a_few_seeds() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn seeds_of_rings_pass_and_see_what_matters() {
     passes_and_sees(
         Simulation::Ring,
@@ -104,6 +107,7 @@ fn seeds_of_rings_pass_and_see_what_matters() {
 /// The ring's simulation catches a sample of mutants. `chainring check --simulate ring --mutants`
 /// tries all.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn mutants_of_rings_are_found_by_a_few_seeds() {
     use Mechanism::*;
     finds(
@@ -124,6 +128,7 @@ fn mutants_of_rings_are_found_by_a_few_seeds() {
 
 /// The same seed produces an identical trace.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_seed_is_a_run() {
     for simulation in Simulation::ALL {
         let (one, again) = (simulation.tell(3, None), simulation.tell(3, None));

@@ -62,6 +62,7 @@ fn reachable(setup: &Setup, pruning: Pruning) -> BTreeSet<u64> {
 /// The reductions preserve the reachable actor states, disks, timers, histories and dead ends, with
 /// and without crashes and view changes.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn whatever_is_pruned_the_same_is_reached() {
     let put = |value: &str| Op::Put(value.into());
     let reader = || Client::new([put("a"), Op::Get]).near(0);
@@ -88,6 +89,7 @@ fn whatever_is_pruned_the_same_is_reached() {
 
 /// A message classed as obsolete stays a no-op when a chain grows or loses its head.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn obsolete_messages_stay_obsolete_where_chains_grow() {
     let increments = || Client::new([Op::Increment(1), Op::Increment(1)]);
     let increment = || Client::new([Op::Increment(1)]);
@@ -110,6 +112,7 @@ fn obsolete_messages_stay_obsolete_where_chains_grow() {
 /// Across a crash and a view change, an obsolete message stays a no-op, and dropping it changes no
 /// verdict.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn obsolete_messages_stay_obsolete_across_views_and_crashes() {
     let options = Options { threads: 1, ..Options::default() };
     let pruned = run(|| small().model(Without(None), Pruning::On), &options);
@@ -130,6 +133,7 @@ fn obsolete_messages_stay_obsolete_across_views_and_crashes() {
 
 /// The state count is pinned: a different count means that the protocol changed.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn three_coordinators_decide_one_view() {
     let council = coordinators::Setup { epochs: 2, ..coordinators::Setup::of(3, 2) };
     let options = Options { threads: 1, ..Options::default() };
@@ -141,6 +145,7 @@ fn three_coordinators_decide_one_view() {
 /// A coordinator saves promises and votes before it sends them, so a crash between any two commands
 /// is safe.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn coordinators_keep_their_word_across_crash_points() {
     let setup = coordinators::Setup { crashes: 1, ..coordinators::Setup::of(3, 1) };
     let model = || setup.model(Without(None), Pruning::Off).crash_points(Order::SaveFirst);
@@ -168,6 +173,7 @@ fn beside_coordinators(setup: &Setup) -> BTreeSet<u64> {
 /// Allowing a coordinator to suspect members and start new ballots while its own proposal is in
 /// progress adds no reachable state of the replicas, gateways or clients.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn coordinators_that_wait_for_their_proposals_stand_for_those_that_do_not() {
     let put = |value: &str| Op::Put(value.into());
     let increment = || Client::new([Op::Increment(1)]);

@@ -30,6 +30,7 @@ fn finds(protocol: Protocol, mutant: &str, seeds: u64) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_first_seeds_pass_and_a_seed_is_a_run() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let once = passes(protocol, 0..100);
@@ -39,6 +40,7 @@ fn the_first_seeds_pass_and_a_seed_is_a_run() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_failure_is_a_short_run_of_a_model() {
     finds(Protocol::Chain, "no lease wait", 200);
     finds(Protocol::Chain, "handover not synced", 2_000);

@@ -256,6 +256,7 @@ mod tests {
     /// A joint view (old and new ring) of 100 nodes is the largest legitimate message, so it must
     /// fit within the decoder's limit.
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     fn honest_messages_are_light_enough() {
         let tokens = |from: u64| {
             let members = (0..100 * 4096_u64).map(|n| {

@@ -237,6 +237,7 @@ mod tests {
 
     /// One Redis is strictly serializable, so a violation here is an error of a client or a judge.
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
     fn the_judges_accept_what_one_redis_does() {
         let bind = |port| TcpListener::bind(("127.0.0.1", port));
         let address = chainring::local::ports::somewhere(bind).unwrap().local_addr().unwrap();

@@ -9,6 +9,7 @@ use std::time::Duration;
 at_each_level!(
     slow_instructions_meet_the_limit_on_time,
     nothing_catches_a_spent_budget,
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     library_functions_pay_for_their_work,
     a_transaction_of_endless_scripts_ends,
     many_values_pass_wherever_the_memory_of_the_first_attempt_ends,
@@ -213,6 +214,7 @@ fn a_command_that_finds_no_key_earns_no_steps() {
 
 /// The sweep passes the end of the first attempt's memory. A failure ends the process.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn coroutines_may_nest_too_deeply_wherever_memory_ends() {
     let script = "local all, i = {}, 0
         local function step() i = i + 1 return (coroutine.resume(all[i])) end

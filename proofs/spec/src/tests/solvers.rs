@@ -26,6 +26,7 @@ fn failure(proof: Result<Proof, String>) -> String {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn both_solvers_prove_the_purge() {
     for solver in solvers() {
         assert_eq!(PURGE.prove(solver, None), Ok(Proof::Proved(40)));
@@ -33,6 +34,7 @@ fn both_solvers_prove_the_purge() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_failed_query_shows_a_step_that_breaks_the_compiled_invariant() {
     for solver in solvers() {
         let why = failure(PURGE.prove(solver, Some("all hold it")));
@@ -43,6 +45,7 @@ fn a_failed_query_shows_a_step_that_breaks_the_compiled_invariant() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_query_assumes_only_what_its_hints_name() {
     let schema = Box::leak(Box::new(Schema { hints: &[], ..*PURGE.schema }));
     for solver in solvers() {
@@ -52,6 +55,7 @@ fn a_query_assumes_only_what_its_hints_name() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_proof_fails_without_a_model_of_its_axioms() {
     let searched = "nodes=1 entries=1 indexes=1 terms=1 watched=1; members=0 learner=0";
     for solver in solvers() {
@@ -61,6 +65,7 @@ fn a_proof_fails_without_a_model_of_its_axioms() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn a_mutant_fails_unless_its_record_is_true() {
     for solver in solvers() {
         let mutant = |runs| Specification { runs, ..*PURGE }.mutant(solver, "all hold it").unwrap();

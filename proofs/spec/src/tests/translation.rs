@@ -187,6 +187,7 @@ fn compare(specification: &Specification) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn formulas_agree_with_the_compiled_code_on_random_states() {
     ALL.iter().for_each(compare);
 }

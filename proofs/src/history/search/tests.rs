@@ -234,6 +234,7 @@ fn a_search_says_what_following_every_order_does() {
 
 /// Checks 100,000 operations by 16 clients on one key. About 1% have unknown outcomes.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_huge_history_is_judged_within_seconds() {
     let mut key = Key::new(1);
     key.run(16, 100_000, 5_000, Key::any_op);

@@ -4,6 +4,7 @@ use crate::simulate::dice::SeededRng;
 use chainring_model::ring::MemoryRule::*;
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn walks_agree_with_their_models() {
     for seed in 0..30 {
         let walk = walked(&draw(&mut SeededRng::new(seed)), None);
@@ -12,6 +13,7 @@ fn walks_agree_with_their_models() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn walks_find_each_missing_rule_of_promises_in_memory() {
     for rule in [AcceptFenced, PurgeFenced, CopyFenced, CeilingSynced, RegisterSynced] {
         let fails = |seed: u64| {

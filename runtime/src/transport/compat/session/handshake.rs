@@ -217,6 +217,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     fn a_node_never_goes_back_to_an_older_start_of_its_peer_and_can_always_link() {
         let expected = Explored { states: 101_836, goes_back: false, is_stuck: false };
         assert_eq!(explore(Lacks::Nothing), expected);
