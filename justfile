@@ -2,7 +2,7 @@
 
 # what a visitor runs first
 demo:
-    cargo run --release -- demo
+    cargo run -- demo
 
 # model-check the protocols; `just check chain --deep`
 check *args:
@@ -12,6 +12,10 @@ check *args:
 mutants:
     cargo run --release -- check --mutants
 
+# the lints and the first tier of tests, before a commit
+quick:
+    bash .ci/run quick
+
 # all tests
 test:
     cargo test --release --workspace
@@ -19,7 +23,7 @@ test:
 # format and lint
 lint:
     cargo fmt --all
-    cargo clippy --workspace --all-targets --release -- -D warnings
+    cargo clippy --workspace --all-targets -- -D warnings
 
 # the documentation, opened
 doc:

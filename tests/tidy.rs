@@ -91,6 +91,36 @@ fn an_ignored_test_says_why_and_a_skipped_one_that_it_was() {
     assert_none("Mend these", &found);
 }
 
+/// CI runs the ignored unit tests of every crate, but builds only some test programs in `release`.
+#[test]
+fn ci_runs_each_test_that_plain_cargo_ignores() {
+    let script = files::read(".ci/run").text;
+    let list = script.split("\nslow_programs=(").nth(1).and_then(|rest| rest.split(')').next());
+    let listed = Vec::from_iter(list.expect(".ci/run has the list").split_whitespace());
+    let mut found = Vec::new();
+    for file in with_ending("rs") {
+        let is_ignored = |line: &str| line.trim().starts_with("#[cfg_attr(debug_assertions");
+        let program = test_program(&file.path).filter(|it| !listed.contains(it));
+        for (number, line) in file.lines().filter(|(_, line)| is_ignored(line)) {
+            if !line.ends_with(": run `cargo test --release --workspace`\")]") {
+                found.push(format!("{}:{number}: name the full command, as others do", file.path));
+            }
+            if let Some(program) = program {
+                found.push(format!("{}:{number}: add `{program}` to `slow_programs`", file.path));
+            }
+        }
+    }
+    assert_none("Mend these, or .ci/run", &found);
+}
+
+/// Returns the name of the test program that has this file, or `None` for a file of a crate.
+fn test_program(path: &str) -> Option<&str> {
+    let (package, rest) = path.split_once("tests/").filter(|(it, _)| !it.contains("src/"))?;
+    let first = rest.split(['/', '.']).next()?;
+    let is_module = package.is_empty() && !["golden", "layers", "tidy"].contains(&first);
+    Some(if is_module { "program" } else { first })
+}
+
 /// Cargo does not look for test programs here, so that they do not become many.
 #[test]
 fn every_file_of_tests_is_in_a_test_program() {

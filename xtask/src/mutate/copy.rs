@@ -251,8 +251,6 @@ pub fn write(path: &Path, bytes: &[u8]) -> Result<(), String> {
 fn cargo(source: &Path, folder: &Path, arguments: &[&str]) -> Result<Vec<Value>, String> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or("cargo".into()));
     cargo.current_dir(source).args(arguments).arg("--target-dir");
-    // The unit tests run thousands of times, so `.ci/rustc` must not leave them unoptimized.
-    cargo.env("RUSTC_WORKSPACE_WRAPPER", "");
     cargo.arg(folder.join("build")).stderr(Stdio::inherit());
     let output = cargo.output().map_err(|why| format!("cargo does not run: {why}"))?;
     let lines = String::from_utf8_lossy(&output.stdout);
