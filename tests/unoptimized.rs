@@ -27,12 +27,13 @@ fn the_profile_of_plain_cargo_is_unoptimized_and_release_is_not() {
 
 #[test]
 fn only_a_long_search_begins_with_a_warning() {
-    for short in ["check chain-reads", "check --list", "check chain-raeds"] {
+    for short in ["check chain-reads", "check --list", "check spec --list", "check chain-raeds"] {
         assert_eq!(warnings_of(short), 0, "{short}");
     }
     for long in [
         "check chain-failover --json --max-time 1",
         "check chain --replicas 1",
+        "check spec-recent",
         "check --walk chain --runs 1 --replicas 1",
     ] {
         assert_eq!(warnings_of(long), EXPECTED, "{long}");

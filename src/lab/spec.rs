@@ -2,6 +2,7 @@
 
 use crate::cli::common::output::print_json;
 use crate::cli::me;
+use crate::lab::long_search;
 use chainring_proofs::checker::run::grouped;
 use chainring_spec::Specification;
 use serde_json::json;
@@ -42,7 +43,11 @@ fn select(models: &[String]) -> Result<Vec<&'static Specification>, String> {
 /// Searches the named specifications, or only lists them.
 pub fn check(models: &[String], list: bool, verbose: bool, json: bool) -> Result<ExitCode, String> {
     let (mut reports, mut code) = (Vec::new(), ExitCode::SUCCESS);
-    for specification in select(models)? {
+    let specifications = select(models)?;
+    if !list {
+        long_search::warn();
+    }
+    for specification in specifications {
         let (name, system) =
             (format!("spec-{}", specification.name()), specification.configuration());
         let mut report = json!({ "name": name, "configuration": system });
