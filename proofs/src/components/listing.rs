@@ -15,7 +15,7 @@ use chainring_model::ring::{self, Ballot, Content, Msg, Node, RECENT, Register, 
 use chainring_model::ring::{Timeouts, View};
 use chainring_model::shipped::RingActors;
 use chainring_model::store::MapStore;
-use chainring_model::{Intact, Mechanism, Without};
+use chainring_model::{Mechanism, Without};
 use stateright::actor::Id;
 use stateright::{Model, Property};
 
@@ -81,7 +81,7 @@ impl World {
             }
         }
         let actor =
-            RingActor::Node(RingActors::new(Timeouts::default(), RECENT, Intact).node(None));
+            RingActor::Node(RingActors::new(Timeouts::default(), RECENT, Without(None)).node(None));
         let scan = Msg::Scan(Scan { epoch: 1, ticket: 1, after: self.after.clone(), limit });
         let sent = steps::deliver(&actor, &mut steps::start(&actor, id, disk), (CLIENT, id, scan));
         sent.into_iter().find_map(|(_, _, msg)| match msg {
