@@ -51,6 +51,7 @@ mod import_guard;
 pub mod import_state;
 #[doc(hidden)]
 pub mod inputs;
+#[doc(hidden)]
 pub mod internal;
 mod interrupts;
 mod invoke;

@@ -10,6 +10,7 @@ pub mod archive;
 pub mod digests;
 #[doc(hidden)]
 pub mod export;
+#[doc(hidden)]
 pub mod internal;
 #[cfg(feature = "load")]
 #[doc(hidden)]
