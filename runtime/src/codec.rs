@@ -883,6 +883,7 @@ mod tests {
 
     /// These messages of 8 MB would take hundreds of MB when decoded.
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     fn what_weighs_too_much_is_refused() {
         let many = |element: &[u8]| {
             let elements = (8 << 20) / element.len();
@@ -922,6 +923,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     fn random_and_mutated_bytes_never_panic() {
         let good = encode(&sample()).unwrap();
         let mut rng = fastrand::Rng::with_seed(1);

@@ -135,6 +135,7 @@ fn a_collection_keeps_what_coroutines_and_library_functions_use() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_script_earns_steps_only_by_touching_data() {
     let mut store = store(USUAL);
     store.check(&[("SETRANGE k 49999 v", "50000")]);

@@ -111,6 +111,7 @@ fn is_ahead(system: &System<ProofActor, History>) -> bool {
 /// [`reduce`](crate::checker::reduce). (A `Durable` ahead of its `Update` is left out on purpose:
 /// see [`is_in_order`](super::reductions::is_in_order).)
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn what_is_sent_at_once_covers_what_is_sent_later() {
     let put = |value: &str| Op::Put(value.into());
     let reader = || Client::new([put("a"), Op::Get]).near(0);

@@ -69,6 +69,7 @@ fn a_wrong_option_is_refused() {
 
 /// Finds a reason that a change of the code has left behind, without running anything.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs git: run `cargo test --release --workspace`")]
 fn each_reason_names_a_function_that_exists() {
     let files = copy::tracked(root()).expect("git runs").into_iter().filter(|it| is_marked(it));
     let of = |file: String| marked(&file, &copy::read(root(), &file)?);

@@ -199,6 +199,7 @@ fn a_call_into_mutants_is_mutated_unless_it_is_of_a_hook() {
 
 /// Finds a reason that a change of the code has left behind, without running any mutation.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs git: run `cargo test --release --workspace`")]
 fn each_reason_names_a_mutation_that_exists() {
     let search = |source: &Source<'_>| Finder::search(source, 1).map_err(|why| why.to_string());
     let files = each_source(super::root(), &BTreeSet::new(), search).expect("it is Rust");
@@ -213,6 +214,7 @@ fn each_reason_names_a_mutation_that_exists() {
 
 /// What stood behind the tests of a file would be in no digest.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs git: run `cargo test --release --workspace`")]
 fn tests_stand_at_the_end_of_each_file() {
     for (file, text) in protocols(super::root()).expect("the files can be read") {
         let tests = text.split_once("\n#[cfg(test)]\n").map_or("", |(_, tests)| tests);

@@ -153,6 +153,7 @@ fn with_big(store: &mut Store, line: &str, big: &str) -> Vec<u8> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_longest_elements_enter_old_collections_and_backups() {
     let (longest, name) = (Limits::CHAIN.value_bytes, ROW_BYTES + 1);
     for (old, write, read, len) in [

@@ -103,6 +103,7 @@ pub(crate) fn lines(text: &str) -> impl Iterator<Item = &str> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_command_costs_what_it_touches() {
     let commands = all().flat_map(|spec| match spec.subcommands() {
         [] => std::slice::from_ref(spec),

@@ -7,7 +7,9 @@ use crate::testing::{Store, at_each_level, show};
 use std::time::Duration;
 
 at_each_level!(
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     slow_instructions_meet_the_limit_on_time,
+    #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     nothing_catches_a_spent_budget,
     #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
     library_functions_pay_for_their_work,

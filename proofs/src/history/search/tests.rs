@@ -205,6 +205,7 @@ fn follow(calls: &[Call]) -> bool {
 
 /// Both checkers agree on short valid and invalid histories of three clients.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_search_says_what_following_every_order_does() {
     let (mut right, mut wrong) = (0, 0);
     for seed in 0..4000 {
