@@ -80,7 +80,7 @@ pub fn run() -> Result<ExitCode, String> {
     }
     processes.stop();
     let me = crate::cli::me();
-    say!("Nothing was lost. Next: `{me} check`, `{me} cluster chain`, `redis-cli -p 6380`.");
+    say!("Nothing was lost. Next: `{me} explore`, `{me} cluster chain`, `redis-cli -p 6380`.");
     Ok(ExitCode::SUCCESS)
 }
 
