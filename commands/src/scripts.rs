@@ -15,6 +15,7 @@
 
 mod api;
 mod budget;
+mod cache;
 mod caller;
 mod convert;
 mod direct;
@@ -180,7 +181,9 @@ pub(crate) fn evaluate(
         context.require_head()?;
     }
     let budget = Budget::of(context.run_level(), context.limits());
-    let job = Job { sha, body, start, inputs, seed: context.random(), budget, is_brief: false };
+    let seed = context.random();
+    let library_bytes = context.limits().memory.map_or(0, Memory::library_bytes);
+    let job = Job { sha, body, start, inputs, seed, budget, is_brief: false, library_bytes };
     match run(context, &mut caller, job) {
         Ok((reply, steps)) => {
             // With limits, the work only fills the entry: the script has its own budget.

@@ -85,6 +85,11 @@ impl Memory {
         (self.command_bytes() / 2).min(32 << 20)
     }
 
+    /// Returns the bytes of the Lua states that a node keeps for libraries of functions.
+    pub(crate) fn library_bytes(self) -> usize {
+        self.command_bytes()
+    }
+
     /// Returns the bytes within which a large store's checkpoints grow.
     pub fn checkpoint_bytes(self) -> usize {
         usize::try_from((u64::from(self.0) << 20) / 4).unwrap_or(usize::MAX)

@@ -18,6 +18,7 @@
 //! free the chunk's name (CVE-2025-49844).
 
 use super::budget::{Budget, HOOK_INTERVAL, SMALL_MEMORY, earned_by_words};
+use super::cache::{CACHE_BYTES, Cache};
 use super::direct::Server;
 use super::json_settings::Settings;
 use super::meter::{Stop, Timer};
@@ -32,16 +33,12 @@ use crate::reply::Reply;
 use mlua::chunk::ChunkMode;
 use mlua::{Function, Lua, LuaOptions, MultiValue, RegistryKey, StdLib, Value};
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// The least garbage that [`collect_garbage`] collects, and the most that a script leaves behind.
 const LEAST_GARBAGE_BYTES: usize = 128 << 10;
 const GARBAGE_BYTES: usize = 1 << 20;
-
-/// The thread's state is dropped when it keeps more than this, with the bodies of its scripts. The
-/// states of its libraries may keep as much together.
-const CACHE_BYTES: usize = 8 << 20;
 
 // All that a first attempt can take over from earlier scripts fits into the full budget.
 const _: () = assert!(CACHE_BYTES + GARBAGE_BYTES + SMALL_MEMORY < Limits::FIXED.script_bytes / 2);
@@ -50,8 +47,7 @@ const UNREGISTERED: Reply = Reply::error("ERR the library no longer registers th
 
 thread_local! {
     static KEPT: Cell<Option<Box<Engine>>> = const { Cell::new(None) };
-    /// The states of libraries, the most recently used first.
-    static LIBRARIES: RefCell<VecDeque<Box<Engine>>> = const { RefCell::new(VecDeque::new()) };
+    static LIBRARIES: RefCell<Cache<Box<Engine>>> = const { RefCell::new(Cache::new()) };
 }
 
 /// What to run of some code.
@@ -78,6 +74,8 @@ pub(super) struct Job<'a> {
     pub budget: Budget,
     /// Whether it gets no second attempt.
     pub is_brief: bool,
+    /// How much the states of libraries may keep, in all threads together.
+    pub library_bytes: usize,
 }
 
 /// The reply, which may be the script's own error, and the steps that it took.
@@ -95,7 +93,7 @@ pub(super) fn run(job: &Job, timer: &mut Option<Timer>, server: &mut Server) -> 
     match verdict {
         Err(Stop::Panic(_)) => {}
         Err(_) if engine.sandbox.has_resumed() => {}
-        _ if is_function => keep_library(engine),
+        _ if is_function => keep_library(job, engine),
         _ => KEPT.set(engine.tidied(GARBAGE_BYTES)),
     }
     if !matches!(verdict, Err(Stop::Steps | Stop::Memory | Stop::Values)) {
@@ -111,18 +109,16 @@ pub(super) fn run(job: &Job, timer: &mut Option<Timer>, server: &mut Server) -> 
 }
 
 fn take_library(job: &Job) -> Option<Box<Engine>> {
-    LIBRARIES.with_borrow_mut(|all| all.remove(all.iter().position(|it| it.find(job).is_some())?))
+    LIBRARIES.with_borrow_mut(|all| all.take(&job.sha)).filter(|it| it.find(job).is_some())
 }
 
-fn keep_library(engine: Box<Engine>) {
+fn keep_library(job: &Job, engine: Box<Engine>) {
     let garbage = engine.live_bytes.min(GARBAGE_BYTES);
     let Some(engine) = engine.tidied(garbage) else { return };
+    let bytes = engine.lua.used_memory() + engine.body_bytes;
     LIBRARIES.with_borrow_mut(|all| {
-        all.push_front(engine);
-        while all.iter().map(|it| it.lua.used_memory() + it.body_bytes).sum::<usize>() > CACHE_BYTES
-        {
-            all.pop_back();
-        }
+        all.evict(bytes, job.library_bytes, job.seed);
+        all.put(job.sha, engine, bytes);
     });
 }
 

@@ -22,6 +22,7 @@ fn store_with(code: &str) -> Store {
 /// Calls `f`, and returns its steps.
 fn steps(code: &str) -> usize {
     let job = Job {
+        library_bytes: 0,
         sha: script_sha(code.as_bytes()),
         body: code.as_bytes(),
         start: Start::Function { name: b"f", flags: 0 },
