@@ -33,8 +33,8 @@ type Emit<'a> = &'a mut dyn FnMut(u8, &[u8], &[&[u8]]) -> io::Result<()>;
 /// the last is `PEXPIREAT` if it has a deadline. Keys that are due are included. Libraries of
 /// functions come first, each as one `FUNCTION LOAD` with an empty key.
 ///
-/// As in Redis's own rewriting of its log, a pending entry of a consumer group is left out if the
-/// stream's entry has been deleted.
+/// One command is unknown to Redis: `XGROUP RESTORE`, for a pending entry of a consumer group whose
+/// message has been deleted from the stream.
 ///
 /// # Errors
 /// The first error of `emit`, or `InvalidData` for a row that cannot be decoded.
@@ -311,10 +311,15 @@ impl Key<'_> {
                 };
                 let (id, consumer, deliveries) = (word(id)?, word(consumer)?, word(deliveries)?);
                 let time = (last_moment(self.found) - idle).to_string();
-                let claim = [&b"XCLAIM"[..], key, &name, &consumer, b"0", &id];
-                let how =
-                    [b"TIME", time.as_bytes(), b"RETRYCOUNT", &deliveries, b"FORCE", b"JUSTID"];
-                self.emit(&[claim, how].concat())?;
+                let time = time.as_bytes();
+                if items(&self.read(&[b"XRANGE", key, &id, &id])?)?.is_empty() {
+                    let restore = [&b"XGROUP"[..], b"RESTORE", key, &name, &consumer, time, time];
+                    self.emit(&[&restore[..], &[&id, time, &deliveries]].concat())?;
+                } else {
+                    let claim = [&b"XCLAIM"[..], key, &name, &consumer, b"0", &id];
+                    let how = [b"TIME", time, b"RETRYCOUNT", &deliveries, b"FORCE", b"JUSTID"];
+                    self.emit(&[claim, how].concat())?;
+                }
                 (start, *count) = ([b"(", &*id].concat(), *count - 1);
             }
         }

@@ -276,3 +276,20 @@ fn more_groups_and_consumers_than_a_command_can_list_are_recreated() {
         assert_eq!(count, 75, "{listing}");
     }
 }
+
+#[test]
+fn a_pending_entry_is_recreated_although_its_message_was_deleted() {
+    let mut store = numbered(Level::ONE, 3);
+    store.run("XGROUP CREATE s late 0");
+    store.run("XREADGROUP GROUP late reader STREAMS s >");
+    store.run("XTRIM s MAXLEN 1");
+    let mut copy = numbered(Level::ONE, 1);
+    copy.run("DEL s");
+    let emit = |_, _: &[u8], words: &[&[u8]]| {
+        copy.run_words(words);
+        Ok(())
+    };
+    crate::recreate(&store.rows, emit).unwrap();
+    assert_eq!(copy.run("XPENDING s late"), store.run("XPENDING s late"));
+    assert_eq!(copy.run("XLEN s"), store.run("XLEN s"));
+}

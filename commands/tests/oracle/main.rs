@@ -314,6 +314,10 @@ impl Sequence<'_> {
         self.redis.ask(&["FLUSHALL"]);
         self.redis.ask(&["FUNCTION", "FLUSH"]);
         let result = recreate(&self.ours.rows, |db, _, words| {
+            // Redis has no command for a pending entry whose message was deleted.
+            if words.starts_with(&[b"XGROUP", b"RESTORE"]) {
+                return Ok(());
+            }
             self.redis.ask(&["SELECT", &db.to_string()]);
             let reply = self.redis.ask(words);
             let words = || words.iter().map(|word| shown(word)).collect::<Vec<_>>();
