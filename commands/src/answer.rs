@@ -118,6 +118,13 @@ impl<'a> Iterator for Answers<'a> {
     }
 }
 
+/// Encodes the answers to a run whose first item gets an error reply.
+pub fn refusal(text: &str) -> Vec<u8> {
+    let mut answers = Vec::new();
+    put_reply(&mut answers, |out| out.extend([b"-", text.as_bytes(), b"\r\n"].concat()));
+    answers
+}
+
 /// Appends an [`Answer::Reply`] with the bytes that `write` appends.
 pub(crate) fn put_reply(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
     out.push(REPLY);

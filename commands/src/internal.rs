@@ -1,3 +1,6 @@
 //! What only Chainring's other crates need. Any release may change or remove it.
 
 pub mod cold;
+
+pub use crate::answer::refusal;
+pub use crate::import_state::plan::position::{imported_offset, loading_place};

@@ -1,6 +1,9 @@
 //! What an importer may do with the chains' states, decided before it changes any of them.
 
+pub(crate) mod position;
+
 use super::ImportState;
+use position::imported_offset;
 
 /// The logs whose writes a source has.
 #[derive(Clone, Debug, Default, Hash, PartialEq)]
@@ -16,7 +19,7 @@ pub struct History {
 impl History {
     /// Says whether a chain has imported nothing that the source lacks.
     fn includes(&self, chain: &ImportState) -> bool {
-        let is_ahead = self.id == chain.log_id() && chain.offset() > Some(self.offset);
+        let is_ahead = self.id == chain.log_id() && imported_offset(chain) > Some(self.offset);
         self.continues(chain) && !is_ahead
     }
 
