@@ -186,6 +186,8 @@ fn a_move_finishes_only_at_a_quiet_primary_and_resumes_until_then() {
     write(&mut redis, &["SET c 1", "WAIT 2 0"]);
     write(&mut replica, &["REPLICAOF NO ONE", "INCR orders"]);
     assert!(!import.stop().says("has left the source").succeeds());
+    let repeated = Import::start(&redis, &cluster, "--follow").says("min-replicas-to-write");
+    assert!(!repeated.says("Resuming").stop().says("has left the source").succeeds());
     assert!(Import::start(&replica, &cluster, "--follow").says("Resuming").stop().succeeds());
     assert_eq!(ask::<u64>(&mut cluster.connect(0), "GET orders"), orders + 1_u64);
     await_state(&cluster, "finished");
@@ -292,4 +294,28 @@ fn the_source_neither_fails_over_to_the_importer_nor_waits_for_it_to_shut_down()
     });
     redis.ask::<()>("CONFIG SET shutdown-timeout 600").unwrap();
     assert!(!redis.ask::<()>("SHUTDOWN").unwrap_err().is_timeout());
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_plain_copy_of_a_replica_fails_unless_that_has_all_of_its_primary() {
+    let Some((mut redis, cluster)) = set_up("1") else { return };
+    let mut replica = source(&cluster);
+    write(&mut replica, &[&format!("REPLICAOF 127.0.0.1 {}", redis.address.port())]);
+    write(&mut redis, &["SET old 1", "WAIT 1 0"]);
+    assert!(Import::start(&replica, &cluster, "").says("is a replica of").succeeds());
+    write(&mut replica, &["CLIENT PAUSE 600000 WRITE"]);
+    write(&mut redis, &["SET new 1"]);
+    let stale = Import::start(&replica, &cluster, "--replace");
+    assert!(!stale.says("lacks its newest writes").succeeds());
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_source_that_hides_its_functions_is_not_taken_to_have_none() {
+    let Some((mut redis, cluster)) = set_up("1") else { return };
+    let code = "#!lua name=l\nredis.register_function('f', function() end)";
+    redis::cmd("FUNCTION").arg(("LOAD", code)).exec(&mut redis.connection).unwrap();
+    write(&mut redis, &["ACL SETUSER default -function"]);
+    assert!(!Import::start(&redis, &cluster, "").says("functions are left out").succeeds());
 }

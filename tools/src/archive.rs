@@ -195,14 +195,19 @@ impl Archive {
     }
 
     /// Reads all of its commands.
-    pub fn verify_keys(&self) -> Result<(), String> {
+    pub fn verify_keys(&self) -> Result<u64, String> {
         let file = File::open(&self.path).map_err(|error| keys::unreadable(&self.name, &error))?;
         let mut export = MultiGzDecoder::new(BufReader::new(file));
         let (keys, named) =
             (keys::read(&self.name, &mut export, KEY_BYTES, &mut |_| Ok(()))?, self.manifest.keys);
         let differs = || format!("{} has {keys} keys, and its manifest says {named}", self.name);
-        (keys == named).then_some(()).ok_or_else(differs)
+        (keys == named).then_some(keys).ok_or_else(differs)
     }
+}
+
+/// Returns the manifest of a file, if it is an intact backup.
+pub fn manifest(mut file: &File) -> Option<Manifest> {
+    check(&mut file).ok()?.ok()
 }
 
 /// The manifest, or what is wrong with the file.

@@ -36,13 +36,15 @@ const LONGEST_WORD: u64 = 4 << 30;
 const LONGEST_COMMAND: usize = 256 << 20;
 
 /// The commands that go on with the key that `DEL` has begun.
-const FOLLOWING: [&str; 11] = [
+const FOLLOWING: [&str; 13] = [
     "RPUSH",
     "HSET",
     "HDEL",
     "SADD",
     "ZADD",
     "XADD",
+    "XDEL",
+    "XTRIM",
     "XSETID",
     "XGROUP",
     "XCLAIM",

@@ -60,25 +60,39 @@ pub fn all(
 /// for one reply. `None` if the key, or its group, has gone since it was found.
 pub fn fitting(
     connection: &mut Connection,
+    key: &[u8],
     count: &mut u64,
     command: impl Fn(u64) -> Cmd,
 ) -> RedisResult<Option<Value>> {
+    let mut is_repeated = false;
     loop {
         let error = match ask(connection, &command(*count)) {
             Ok(reply) => return Ok(Some(reply)),
             Err(error) => error,
         };
-        match (error.code(), error.detail()) {
-            (Some("WRONGTYPE" | "NOGROUP"), _) | (_, Some("no such key")) => return Ok(None),
-            (Some("ERR"), _) if *count > 1 => *count = count.div_ceil(4),
+        match error.code() {
+            Some("WRONGTYPE" | "NOGROUP") => return Ok(None),
+            Some("ERR") if *count > 1 => *count = count.div_ceil(4),
+            Some("ERR") if !ask::<bool>(connection, redis::cmd("EXISTS").arg(key))? => {
+                return Ok(None);
+            }
+            // The key may have been deleted and created again.
+            Some("ERR") if !is_repeated => is_repeated = true,
             _ => return Err(error),
         }
     }
 }
 
-/// Says whether a cluster has refused a command because of its `[limits]`.
-pub fn exceeds_limit(error: &RedisError) -> bool {
-    error.detail().is_some_and(|why| why.contains("` in [limits])"))
+/// Says whether the server has a command. `words` are a call that is valid, cheap and harmless, so
+/// that only a server without the command answers with the code `ERR`.
+pub fn knows(connection: &mut Connection, words: &[&str]) -> RedisResult<bool> {
+    let reply = all(connection, [Cmd::new().arg(words).take()])?.remove(0);
+    Ok(!matches!(reply, Value::ServerError(error) if error.code() == "ERR"))
+}
+
+/// Says whether the server can have libraries of functions.
+pub fn knows_functions(connection: &mut Connection) -> RedisResult<bool> {
+    knows(connection, &["FUNCTION", "STATS"])
 }
 
 /// Says whether a node has failed while it executed the command, which has had no effect.

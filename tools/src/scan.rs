@@ -72,16 +72,8 @@ impl<W: Write> Export<W> {
         let ask = redis::cmd("FUNCTION").arg("LIST").arg("WITHCODE").take();
         let libraries: Vec<HashMap<String, Value>> = match pages::all(connection, [ask])?.remove(0)
         {
-            Value::ServerError(error) if pages::exceeds_limit(&error.clone().into()) => {
-                self.oversized.as_mut().ok_or(RedisError::from(error))?.has_functions = true;
-                return Ok(());
-            }
             Value::ServerError(error) if matches!(error.code(), "NOPERM" | "ERR") => {
-                let info = redis::cmd("INFO").arg("memory").query::<InfoDict>(connection);
-                if info.is_ok_and(|info| info.get("number_of_libraries").unwrap_or(0) > 0) {
-                    self.left_out.push("functions are left out: allow FUNCTION LIST".into());
-                }
-                return Ok(());
+                return self.without_functions(connection, error.into());
             }
             reply => redis::from_redis_value(reply.extract_error()?).map_err(RedisError::from)?,
         };
@@ -89,6 +81,28 @@ impl<W: Write> Export<W> {
             if let Some(Value::BulkString(code)) = library.get("library_code") {
                 self.write(&[&b"FUNCTION"[..], b"LOAD", b"REPLACE", code])?;
             }
+        }
+        Ok(())
+    }
+
+    /// Finds out whether the libraries that the server has refused to list are a loss.
+    fn without_functions(
+        &mut self,
+        connection: &mut Connection,
+        refusal: RedisError,
+    ) -> Result<(), Failure> {
+        let info = redis::cmd("INFO").arg("memory").query::<InfoDict>(connection);
+        let libraries: Option<u64> = info.ok().and_then(|info| info.get("number_of_libraries"));
+        let is_forbidden = refusal.code() == Some("NOPERM");
+        if !libraries.map_or_else(|| pages::knows_functions(connection), |it| Ok(it > 0))? {
+            return Ok(());
+        }
+        match &mut self.oversized {
+            _ if is_forbidden => {
+                self.left_out.push("functions are left out: allow FUNCTION LIST".into());
+            }
+            Some(oversized) => oversized.has_functions = true,
+            None => self.left_out.push(format!("functions are left out: {refusal}")),
         }
         Ok(())
     }

@@ -1,11 +1,16 @@
 //! Another store that speaks Redis' protocol: where its keys are, and what an export of them
 //! may lack.
 
+use crate::cli::common::pages::PAUSE;
 use crate::cli::common::source::Source;
 use crate::cli::common::way;
 use chainring_client::Connection;
 use redis::{InfoDict, RedisResult, Value};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+/// How long a replica may take to receive what its primary has.
+const CATCH_UP: Duration = Duration::from_secs(5);
 
 /// How many slots a Redis Cluster has.
 const SLOTS: u64 = 16_384;
@@ -155,6 +160,26 @@ impl Server {
         lines.any(|line| line.split(',').any(has_some))
     }
 
+    /// Waits until a replica has the writes that its primary has now. Returns a warning if that
+    /// cannot be shown.
+    fn lag(&mut self) -> Option<String> {
+        let primary = self.primary().filter(|_| !self.is_chainring())?;
+        let replica = format!("{} is a replica of {primary}", self.source.address);
+        let wanted = Server::connect(self.source.at(&primary));
+        let Some(wanted) = wanted.ok().and_then(|it| it.number("master_repl_offset")) else {
+            return Some(format!("{replica}, which cannot be asked: its data may be stale"));
+        };
+        let start = Instant::now();
+        while self.number("master_repl_offset") < Some(wanted) {
+            if start.elapsed() > CATCH_UP || self.refresh().is_err() {
+                return Some(format!("{replica}, and lacks its newest writes: copy the primary"));
+            }
+            std::thread::sleep(PAUSE);
+        }
+        show!("{replica}, and has caught up with it.\n");
+        None
+    }
+
     /// Returns a warning if the server's listing may miss keys.
     pub fn doubt(&mut self) -> Option<String> {
         let address = &self.source.address;
@@ -166,6 +191,10 @@ impl Server {
                 "{address} is a replica that has lost its master: its data may be stale"
             ));
         }
+        if let Some(lag) = self.lag() {
+            return Some(lag);
+        }
+        let address = &self.source.address;
         self.field("cluster_enabled").filter(|it| it == "1")?;
         let nodes: String = redis::cmd("CLUSTER").arg("NODES").query(&mut self.connection).ok()?;
         (nodes.contains("->-") || nodes.contains("-<-"))

@@ -3,6 +3,7 @@
 use super::fit::Contents;
 use super::progress::Progress;
 use super::redis_files::{self, Item, Take};
+use crate::cli::common::archive;
 use crate::cli::common::keys;
 use chainring_commands::{LATEST_FIELD_DEADLINE, rdb};
 use chainring_tools::sorter::Sorter;
@@ -93,6 +94,9 @@ impl Backup {
             file = copy;
         }
         let end = file.stream_position().map_err(failed)?;
+        for chain in archive::manifest(&file).iter().flat_map(|it| &it.left_out) {
+            show!("warning: {name} is a backup without the keys of chain {chain}.\n");
+        }
         self.files.push((name, file, start..end));
         Ok(())
     }

@@ -73,7 +73,8 @@ fn lack(name: &str, protocol: Protocol) -> Option<String> {
     let (command, subcommand) = name.split_once('|').unwrap_or((name, ""));
     let is_it = |known: &&str| [name, command].iter().any(|it| it.eq_ignore_ascii_case(known));
     if let Some(group) = left_out::GROUPS.iter().find(|group| group.names.iter().any(is_it)) {
-        let is_administration = group.names.iter().any(|it| matches!(*it, "PSYNC" | "ACL|SETUSER"));
+        let is_administration =
+            group.names.iter().any(|it| matches!(*it, "PSYNC" | "ACL|SETUSER" | "CLUSTER|SETSLOT"));
         return (!is_administration).then(|| format!("is left out. {}", group.instead));
     }
     if protocol == Protocol::Ring && matches!(name, "client|tracking" | "client|caching") {

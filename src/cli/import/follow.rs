@@ -15,6 +15,8 @@ use crate::cli::export::other::Server;
 use bytesize::ByteSize;
 use chainring::config::Protocol;
 use chainring_commands::import_state::plan::{self, History, Load, Obstacle};
+use chainring_commands::internal::loading_place;
+use chainring_tools::scan::now;
 use std::fs::File;
 use std::io::{BufReader, ErrorKind};
 use std::sync::OnceLock;
@@ -38,6 +40,9 @@ const SNAPSHOTS: u32 = 4;
 
 const BUFFERS: &str = "A source drops a replica whose backlog exceeds its \
     `client-output-buffer-limit replica`: see its log, and raise that and `repl-backlog-size`";
+
+const COUNTED: &str = "The source counts this importer as a replica, also for \
+    `min-replicas-to-write` and `WAIT`. If you rely on those, raise them by one meanwhile.";
 
 /// The most replicas of the source that are remembered.
 const REPLICAS: usize = 100;
@@ -70,6 +75,7 @@ impl Follower<'_> {
     /// Follows the source until a signal comes. It succeeds if the cluster then has its data.
     pub fn run(mut self) -> Result<(), String> {
         catch_signals().map_err(|error| format!("cannot wait for signals: {error}"))?;
+        show!("{COUNTED}\n");
         let mut said = String::new();
         let ended = loop {
             let why = match self.attach_and_apply() {
@@ -121,6 +127,9 @@ impl Follower<'_> {
         }
         let history = replica::history(&server);
         let known = self.target.resumable(&history);
+        for (address, time) in known.iter().flat_map(|place| &place.replicas) {
+            self.seen.replicas.entry(address.clone()).or_insert(*time);
+        }
         if known.is_none() {
             // This comes before the source has the work of a snapshot.
             goes_on().and_then(|()| self.plan(&history))?;
@@ -186,7 +195,8 @@ impl Follower<'_> {
         if load == Load::Beside {
             say!("Other keys stay, and later commands of the source build on them.");
         }
-        goes_on().and_then(|()| self.target.begin(&source.id, load))?;
+        let place = loading_place(&source.id, source.offset);
+        goes_on().and_then(|()| self.target.begin(&place, load))?;
         self.target.load(&mut snapshot, &contents, &goes_on).map(|()| contents.log_database)
     }
 
@@ -196,7 +206,7 @@ impl Follower<'_> {
         if replicas.len() > REPLICAS {
             replicas.clear();
         }
-        replicas.extend(lag.server.replicas().into_iter().map(|it| (it, Instant::now())));
+        replicas.extend(lag.server.replicas().into_iter().map(|it| (it, now() / 1000)));
         Ok(lag)
     }
 
@@ -221,6 +231,7 @@ impl Follower<'_> {
             let offset = place.log.offset;
             let is_stored = sent.is_some_and(|(it, at)| it == offset && at.elapsed() < RENEWAL);
             if !is_stored {
+                place.replicas.clone_from(&self.seen.replicas);
                 self.target.send(&place.text(), reached.map_or(0, |sample| sample.time))?;
                 sent = Some((offset, Instant::now()));
             }

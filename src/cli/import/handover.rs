@@ -2,12 +2,12 @@
 
 use super::check;
 use super::lag::{DEPTH, Lag};
-use super::replica::Place;
+use super::replica::{Place, Replicas};
 use super::target::Target;
 use crate::cli::common::keys::DATABASES;
 use crate::cli::common::source::Source;
 use crate::cli::export::other::Server;
-use std::collections::BTreeMap;
+use chainring_tools::scan::now;
 use std::time::{Duration, Instant};
 
 /// How long the source must go without a write.
@@ -17,13 +17,12 @@ const QUIET: Duration = Duration::from_secs(1);
 const SETTLING: Duration = Duration::from_secs(5);
 
 /// A replica that has left the source this recently may have been promoted.
-const RECENT: Duration = Duration::from_secs(60);
+const RECENT_SECONDS: i64 = 60;
 
 /// What the importer has seen of the source.
 #[derive(Default)]
 pub struct Seen {
-    /// When each of its replicas was last attached.
-    pub replicas: BTreeMap<String, Instant>,
+    pub replicas: Replicas,
     /// The offset after its last command that cannot be an expiry.
     pub last_write: u64,
 }
@@ -117,13 +116,12 @@ fn check_replicas(primary: &Server, seen: &Seen) -> Result<(), String> {
     for (address, left) in seen.replicas.iter().filter(|it| !attached.contains(it.0)) {
         let may_be_promoted = match Server::connect(primary.source.at(address)) {
             Ok(replica) => replica.field("master_replid2") == primary.field("master_replid"),
-            Err(_) => left.elapsed() < RECENT,
+            Err(_) => now() / 1000 - left < RECENT_SECONDS,
         };
         if may_be_promoted {
             return Err(format!(
                 "the replica {address} has left the source: if that was a failover, name the new \
-                 primary with --from. Another run with the old one would not notice the failover, \
-                 and would finish without the new primary's writes"
+                 primary with --from"
             ));
         }
     }

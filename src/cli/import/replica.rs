@@ -7,8 +7,16 @@ use bytesize::ByteSize;
 use chainring_client::Stream;
 use chainring_commands::import_state::plan::History;
 use chainring_tools::log::{Log, pack};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
+
+/// The longest text of a place. A chain keeps it with a random word, in 256 bytes.
+const PLACE_BYTES: usize = 230;
+
+/// The addresses of a server's replicas, each with the second since 1970 at which it was last
+/// attached.
+pub type Replicas = BTreeMap<String, i64>;
 
 /// A place in a server's log.
 #[derive(Clone)]
@@ -16,6 +24,8 @@ pub struct Place {
     /// The replication ID, which names the log.
     pub id: String,
     pub log: Log,
+    /// With these, a later run notices that the server has been replaced by one of them.
+    pub replicas: Replicas,
 }
 
 impl Place {
@@ -23,11 +33,25 @@ impl Place {
         let mut words = text.split(' ');
         let (id, offset) = (words.next()?.into(), words.next()?.parse().ok()?);
         let db = words.next().map_or(Some(0), |db| db.parse().ok())?;
-        Some(Place { id, log: Log { offset, db, is_in_transaction: false } })
+        let replica = |word: &str| {
+            let (address, time) = word.rsplit_once('@')?;
+            Some((address.to_string(), time.parse().ok()?))
+        };
+        let log = Log { offset, db, is_in_transaction: false };
+        Some(Place { id, log, replicas: words.filter_map(replica).collect() })
     }
 
+    /// If not all replicas fit, it prefers those that have left.
     pub fn text(&self) -> String {
-        format!("{} {} {}", self.id, self.log.offset, self.log.db)
+        let mut text = format!("{} {} {}", self.id, self.log.offset, self.log.db);
+        let by_time: BTreeSet<_> = self.replicas.iter().map(|(name, time)| (time, name)).collect();
+        for (time, address) in by_time {
+            let word = format!(" {address}@{time}");
+            if text.len() + word.len() <= PLACE_BYTES {
+                text += &word;
+            }
+        }
+        text
     }
 }
 
@@ -89,9 +113,9 @@ pub fn attach(source: &Source, known: Option<Place>) -> Result<Replica, Refusal>
     let reply = line(&mut stream).map_err(broken)?;
     let (code, rest) = reply.split_once(' ').unwrap_or((&reply, ""));
     match (code, known, Place::parse(rest)) {
-        ("+CONTINUE", Some(Place { id, log }), _) => {
+        ("+CONTINUE", Some(Place { id, log, replicas }), _) => {
             let id = if rest.is_empty() { id } else { rest.into() };
-            Ok(Replica { stream, place: Place { id, log }, snapshot: None })
+            Ok(Replica { stream, place: Place { id, log, replicas }, snapshot: None })
         }
         ("+FULLRESYNC", _, Some(place)) => match download(&mut stream).map_err(broken) {
             Err(Refusal::Passing(why)) => Err(Refusal::Dropped(why)),

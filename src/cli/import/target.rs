@@ -14,6 +14,7 @@ use chainring::config::Cluster;
 use chainring_client::Connection;
 use chainring_commands::import_state::plan::{self, History, Load};
 use chainring_commands::import_state::{COMPLETE, ImportState};
+use chainring_commands::internal::{imported_offset, loading_place};
 use chainring_commands::shard_map::ShardMap;
 use chainring_tools::log::{self, Logged};
 use chainring_tools::sorter;
@@ -190,12 +191,12 @@ impl Target {
     }
 
     /// Starts an import of the log with this ID.
-    pub fn begin(&mut self, log_id: &str, load: Load) -> Result<(), String> {
+    pub fn begin(&mut self, place: &str, load: Load) -> Result<(), String> {
         self.check_client_writes()?;
         self.expired_before = self.expired;
         let mode = if load == Load::Beside { "SHARED" } else { "EXCLUSIVE" };
         for at in 0..self.chains.len() {
-            self.advance::<()>(at, &["BEGIN", mode], log_id, &[]).map_err(explain)?;
+            self.advance::<()>(at, &["BEGIN", mode], place, &[]).map_err(explain)?;
         }
         self.is_owner = true;
         if load != Load::Again {
@@ -401,7 +402,9 @@ impl Target {
     ) -> RedisResult<T> {
         let Chain { key, state, .. } = &self.chains[at];
         let (key, from) = (key.clone(), String::from_utf8_lossy(&state.position).into_owned());
-        let place = if place.is_empty() { state.log_id() } else { place };
+        let log_id = state.log_id();
+        let kept = imported_offset(state).map_or(log_id.into(), |at| loading_place(log_id, at));
+        let place = if place.is_empty() { &kept } else { place };
         let to = format!("{:x} {place}", fastrand::u64(..));
         let reply =
             self.ask(&[&["IMPORT", words[0], &key, &from, &to], &words[1..]].concat(), batch)?;

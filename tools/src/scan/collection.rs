@@ -101,7 +101,7 @@ pub(super) fn copy(
     let (mut cursor, mut read, mut count) = (0, 0, 1);
     loop {
         let page = |count| kind.page(key, cursor, count);
-        let Some(reply) = pages::fitting(connection, &mut count, page)? else { break };
+        let Some(reply) = pages::fitting(connection, key, &mut count, page)? else { break };
         let fitting = pages::next_count(count, &reply, page_bytes).min(most);
         let (next, words) = kind.parse(reply, cursor, count)?;
         pieces.write(connection, words)?;
@@ -162,7 +162,7 @@ impl<W: Write + ?Sized> Pieces<'_, W> {
     ) -> Result<(), Failure> {
         let ask = redis::cmd("HPEXPIRETIME").arg((self.key, "FIELDS", fields.len(), fields)).take();
         let deadlines = match pages::all(connection, [ask])?.remove(0).extract_error() {
-            Err(error) if error.detail().is_some_and(|why| why.starts_with("unknown command")) => {
+            Err(_) if !pages::knows(connection, &["HPEXPIRETIME", "key", "FIELDS", "1", "f"])? => {
                 self.export.fields_expire = false;
                 return Ok(());
             }

@@ -29,11 +29,8 @@ pub fn database(
 ) -> Result<(), Failure> {
     let memory = Memory::of(connection)?;
     let (evicted, mut cursor) = (memory.evicted, 0);
-    // Asked without a key, since the error would quote it, and one that is no UTF-8 cannot be read.
-    let refusal = redis::cmd(DEADLINES[0]).exec(connection).err();
-    let is_unknown = refusal.is_some_and(|error| error.to_string().contains("unknown command"));
-    let deadlines = &DEADLINES[usize::from(is_unknown)..];
-    let mut walk = Walk { connection, export, memory, deadlines };
+    let deadline = deadline_command(connection)?;
+    let mut walk = Walk { connection, export, memory, deadline };
     loop {
         let (next, keys) = pages::page(walk.connection, cursor)?;
         keys.chunks(KEYS).try_for_each(|keys| walk.copy(keys))?;
@@ -52,12 +49,21 @@ pub fn database(
     Ok(())
 }
 
+fn deadline_command(connection: &mut Connection) -> Result<Option<&'static str>, Failure> {
+    for name in DEADLINES {
+        if pages::knows(connection, &[name, "key"])? {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
+}
+
 struct Walk<'a, W: ?Sized> {
     connection: &'a mut Connection,
     export: &'a mut Export<W>,
     memory: Memory,
-    /// The commands of [`DEADLINES`] that the server has not refused yet.
-    deadlines: &'static [&'static str],
+    /// The best command of [`DEADLINES`] that the server has.
+    deadline: Option<&'static str>,
 }
 
 /// A key that is about to be read.
@@ -155,7 +161,8 @@ impl<W: Write + ?Sized> Walk<'_, W> {
         Ok(())
     }
 
-    /// Writes a collection with `copy`, or notes that one of its elements exceeds a limit.
+    /// Writes a collection with `copy`, or leaves it to a snapshot if a chain refuses to read it,
+    /// as when one of its elements exceeds a limit.
     fn collection(
         &mut self,
         key: &[u8],
@@ -166,7 +173,7 @@ impl<W: Write + ?Sized> Walk<'_, W> {
         let copied = copy(self.connection, self.export);
         let Export { to, oversized, .. } = &mut *self.export;
         match (copied, oversized) {
-            (Err(Failure::Server(error)), Some(oversized)) if pages::exceeds_limit(&error) => {
+            (Err(Failure::Server(error)), Some(oversized)) if error.code() == Some("ERR") => {
                 if to.keys() > before {
                     // The key may be gone by the time of the snapshot.
                     to.write(&[&b"DEL"[..], key]).map_err(Failure::File)?;
@@ -210,18 +217,14 @@ impl<W: Write + ?Sized> Walk<'_, W> {
     /// since 1970. Each key has commands of its own, since a Redis Cluster takes none that spans
     /// slots.
     fn dated(&mut self, reads: &[(&[u8], Cmd)]) -> Result<Vec<(Value, i64)>, Failure> {
-        let Some((name, worse)) = self.deadlines.split_first() else {
+        let Some(name) = self.deadline else {
             let asks = reads.iter().map(|(_, read)| read.clone());
             return Ok(pages::all(self.connection, asks)?.into_iter().map(|it| (it, -1)).collect());
         };
         let asks = reads.iter().flat_map(|(key, read)| [read.clone(), of_key(name, key)]);
         let replies = pages::all(self.connection, asks)?;
-        let (mut found, since) = (Vec::new(), if *name == "PTTL" { now() } else { 0 });
+        let (mut found, since) = (Vec::new(), if name == "PTTL" { now() } else { 0 });
         for (value, deadline) in pairs(replies) {
-            if has_code(&deadline, "ERR") {
-                self.deadlines = worse;
-                return self.dated(reads);
-            }
             let deadline: i64 = parse(deadline)?;
             found.push((value, deadline.saturating_add(if deadline < 0 { 0 } else { since })));
         }
