@@ -623,6 +623,7 @@ fn extensions(lines: &mut Lines) {
         AcceptedKeys: Of::AcceptedKeys(vec![ring::msg::Accepted { id, ballot }]);
         Synced: Of::Synced;
         Stopping: Of::Stopping;
+        CompareNow: Of::CompareNow;
     }
 }
 

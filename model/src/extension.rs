@@ -65,6 +65,8 @@ pub enum Extension {
     Synced,
     /// A node tells its ring's replica that it is about to stop.
     Stopping,
+    /// A node tells its ring's replica to compare its next slice of keys without the usual pause.
+    CompareNow,
 }
 
 /// The facts that a node needs to send or accept an extension.
@@ -80,7 +82,7 @@ pub struct Listed {
 }
 
 /// All extensions, in the order of their variants.
-pub const LIST: [Listed; 14] = [
+pub const LIST: [Listed; 15] = [
     Listed { number: 0, level: 1, max_bytes: 4096 }, // AuditQuestion
     Listed { number: 1, level: 1, max_bytes: 4096 }, // AuditAnswer
     Listed { number: 2, level: 2, max_bytes: 2 },    // Busy
@@ -95,6 +97,7 @@ pub const LIST: [Listed; 14] = [
     Listed { number: 11, level: 3, max_bytes: 32 << 10 }, // AcceptedKeys
     Listed { number: 12, level: 3, max_bytes: 2 },   // Synced
     Listed { number: 13, level: 3, max_bytes: 2 },   // Stopping
+    Listed { number: 14, level: 3, max_bytes: 2 },   // CompareNow
 ];
 
 impl Extension {
@@ -115,6 +118,7 @@ impl Extension {
             Extension::AcceptedKeys(_) => 11,
             Extension::Synced => 12,
             Extension::Stopping => 13,
+            Extension::CompareNow => 14,
         }]
     }
 

@@ -145,6 +145,7 @@ fn on_node_msg<S: Store<Key, Row>, M: Mechanisms>(
         }
         Packet::Extension(Extension::Synced) if src == id => memory.on_synced(),
         Packet::Extension(Extension::Stopping) => lifted(out, |out| memory.on_stopping(state, out)),
+        Packet::Extension(Extension::CompareNow) => lifted(out, |out| node.on_compare_now(out)),
         Packet::Extension(_) => {} // meant for other actors
     }
 }
@@ -177,6 +178,7 @@ fn keys(msg: &Extension) -> usize {
         Extension::AcceptedKeys(votes) => votes.len(),
         Extension::Synced
         | Extension::Stopping
+        | Extension::CompareNow
         | Extension::AuditQuestion { .. }
         | Extension::AuditAnswer { .. }
         | Extension::Busy

@@ -13,6 +13,7 @@ pub use kind::{Classified, Kind, note};
 use crate::catalogue::{self, Effort, Subject};
 use crate::checker::intern::fingerprint;
 use crate::checker::reduce::Pruning;
+use crate::components::group_writes;
 use crate::refinement::{Call, Steps, Verdict};
 use crate::simulate::dice::SeededRng;
 use crate::walk::Protocol;
@@ -53,8 +54,8 @@ pub fn taken(protocol: Protocol) -> impl Iterator<Item = BTreeSet<Kind>> {
     let models = models.map(move |entry| search(protocol, &entry.subject));
     let walk = move |seed| walk(protocol, seed);
     let later = (FIRST_SEEDS..protocol.fixed_seeds().end).map(walk);
-    let stop = (protocol == Protocol::Ring).then_some(()).into_iter().map(|()| search_stop());
-    (0..FIRST_SEEDS).map(walk).chain(stop).chain(models).chain(later)
+    let orders = (protocol == Protocol::Ring).then_some(()).into_iter().map(|()| search_orders());
+    (0..FIRST_SEEDS).map(walk).chain(orders).chain(models).chain(later)
 }
 
 /// Stands in for a model's mapping to its specification, and records the call's kinds.
@@ -67,9 +68,12 @@ fn record_groups(call: &Call<'_, ring::groups::Actor>, steps: &mut Steps) -> Ver
     call.of_ring().map_or(Ok(()), |call| record(&call, steps))
 }
 
-/// Visits all of `group-stop`, the only model in which a ring's node is told that it stops.
-fn search_stop() -> BTreeSet<Kind> {
-    visit(&crate::components::group_writes::stop(None).refining(record_groups, INTACT), usize::MAX);
+/// Visits `group-stop` and `group-repair`, the only models in which a ring's replica gets orders
+/// from its node.
+fn search_orders() -> BTreeSet<Kind> {
+    for model in [group_writes::stop(None), group_writes::repair(None)] {
+        visit(&model.refining(record_groups, INTACT), usize::MAX);
+    }
     TAKEN.take()
 }
 

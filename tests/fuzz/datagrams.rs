@@ -62,6 +62,7 @@ fn connect(has_key: bool) -> [Side; 2] {
     // Acknowledgements name a random nonce, which has to be the same for all inputs.
     fastrand::seed(0);
     let mut sides = endpoints.map(|(id, endpoint)| {
+        #[expect(clippy::disallowed_methods, reason = "each input empties it")]
         let (sender, delivered) = mpsc::channel();
         let routes = Routes::new().listener(id, move |src, _, msg| _ = sender.send((src, msg)));
         let (transport, mut receiver) = endpoint.attach(book.clone(), Arc::new(routes));

@@ -13,6 +13,10 @@
 //! 4. If digests differ and none has a majority, as with two members, no member can tell which is
 //!    right. That is [disputed](Finding::Disputed), and reported to the operator.
 //!
+//! A full copy inherits the errors of its source, so the two are no majority against a third
+//! member. A copy therefore has a vote against this member only if this member has since compared
+//! all its keys with the others, or is itself a later copy ([`Msg::Copies`]).
+//!
 //! An auditor checks only its own member, and persists nothing: after a restart it detects the same
 //! divergence again.
 
@@ -20,7 +24,7 @@ use super::encoding::Message;
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Actor, Id, Out};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the message that tells a member that its data differed from the majority's in `epoch`.
 /// Send it with the member's own id as the sender. The member then stops serving, leaves the chain,
@@ -49,6 +53,23 @@ pub enum Msg {
         /// Digest of each bucket, or `None` if it has changed since the round's commit index.
         digests: Vec<Option<u64>>,
     },
+    /// The auditor's node says where the members' data comes from, before it passes on any answer
+    /// of the round. Accepted only from the auditor's own id.
+    #[non_exhaustive]
+    Copies {
+        /// The epoch in which this member last agreed with the others on all keys, or in which it
+        /// was copied from one of them.
+        agreed_in: u64,
+        /// The epoch in which each other member last began a full copy.
+        copied_in: Vec<(Id, u64)>,
+    },
+}
+
+impl Msg {
+    /// Creates a [`Msg::Copies`].
+    pub fn copies(agreed_in: u64, copied_in: Vec<(Id, u64)>) -> Self {
+        Msg::Copies { agreed_in, copied_in }
+    }
 }
 
 /// The result of an audit round, ordered from best to worst.
@@ -60,7 +81,8 @@ pub enum Finding {
     Open,
     /// A majority agrees with this member's digest for every bucket that has a verdict.
     Agreed,
-    /// All members have answered for some bucket, and no digest has a majority.
+    /// All members have answered for some bucket, and no digest has a majority, or one has it only
+    /// through a copy.
     Disputed,
     /// For some bucket, a majority agrees on a digest that differs from this member's.
     Outvoted,
@@ -73,6 +95,8 @@ pub struct AuditorState {
     own: Vec<u64>,
     /// Each other member's digests; empty until it has answered.
     answers: BTreeMap<Id, Vec<Option<u64>>>,
+    /// The members that may have copied another one's error.
+    copies: BTreeSet<Id>,
 }
 
 impl AuditorState {
@@ -82,16 +106,31 @@ impl AuditorState {
         buckets.map(|(bucket, own)| self.judge(bucket, *own)).max().unwrap_or_default()
     }
 
+    /// Counts the buckets for which every member has answered with this member's digest.
+    pub fn unanimous_buckets(&self) -> usize {
+        let buckets = self.own.iter().enumerate();
+        let agreeing = |bucket, own| self.votes(bucket).filter(|(_, vote)| *vote == own).count();
+        buckets.filter(|(bucket, own)| agreeing(*bucket, **own) == self.answers.len()).count()
+    }
+
+    /// Lists the other members that have a digest for a bucket.
+    fn votes(&self, bucket: usize) -> impl Iterator<Item = (Id, u64)> {
+        self.answers.iter().filter_map(move |(id, digests)| Some((*id, (*digests.get(bucket)?)?)))
+    }
+
     fn judge(&self, bucket: usize, own: u64) -> Finding {
-        let theirs = self.answers.values().filter_map(|digests| *digests.get(bucket)?);
-        let votes: Vec<u64> = theirs.chain([own]).collect();
         let members = self.answers.len() + 1;
-        let count = |digest: u64| votes.iter().filter(|vote| **vote == digest).count();
-        match votes.iter().find(|digest| count(**digest) * 2 > members) {
-            Some(digest) if *digest == own => Finding::Agreed,
-            Some(_) => Finding::Outvoted,
-            None if votes.len() == members => Finding::Disputed,
-            None => Finding::Open,
+        let agreeing = 1 + self.votes(bucket).filter(|(_, vote)| *vote == own).count();
+        let independent = || self.votes(bucket).filter(|(id, _)| !self.copies.contains(id));
+        let count = |digest: u64| independent().filter(|(_, vote)| *vote == digest).count();
+        if agreeing * 2 > members {
+            Finding::Agreed
+        } else if independent().any(|(_, digest)| count(digest) * 2 > members) {
+            Finding::Outvoted
+        } else if self.votes(bucket).count() == self.answers.len() {
+            Finding::Disputed
+        } else {
+            Finding::Open
         }
     }
 }
@@ -124,14 +163,19 @@ impl Actor for Auditor {
         match msg {
             Msg::Round { number, others, digests } if src == id => {
                 let answers = others.into_iter().map(|other| (other, Vec::new())).collect();
-                *state = Cow::Owned(AuditorState { number, own: digests, answers });
+                let copies = BTreeSet::new();
+                *state = Cow::Owned(AuditorState { number, own: digests, answers, copies });
+            }
+            Msg::Copies { agreed_in, copied_in } if src == id => {
+                let later = copied_in.into_iter().filter(|(_, epoch)| *epoch > agreed_in);
+                state.to_mut().copies = later.map(|(member, _)| member).collect();
             }
             Msg::Answer { number, digests }
                 if number == state.number && state.answers.contains_key(&src) =>
             {
                 state.to_mut().answers.insert(src, digests);
             }
-            Msg::Round { .. } | Msg::Answer { .. } => {}
+            Msg::Round { .. } | Msg::Answer { .. } | Msg::Copies { .. } => {}
         }
     }
 }

@@ -1,7 +1,8 @@
 //! A model of one member's [`Auditor`], to which the others answer in any order, late or twice.
 //!
 //! The data has one bucket, which changes between any two rounds. Damaged members all have the same
-//! wrong digest, which is the worst case, and so has a node that is no member.
+//! wrong digest, which is the worst case, and so has a node that is no member. The last members may
+//! be full copies of a damaged one, made since the audited member last agreed with the others.
 
 use super::System;
 use super::steps::{deliver, start};
@@ -18,16 +19,21 @@ const OUTVOTED: &str = "a member is outvoted";
 pub(super) fn system() -> System {
     System::new(
         "audit",
-        "2 to 5 members, up to half of them damaged; 2 rounds; answers late, repeated or omitted",
-        1_168,
+        "2 to 5 members, up to half of them damaged, and any number of copies of those; 2 rounds; \
+         answers late, repeated or omitted",
+        2_167,
         Audit,
-        &[("an audit counts answers to an earlier round", Fault::MixesRounds, SOUND)],
+        &[
+            ("an audit counts answers to an earlier round", Fault::MixesRounds, SOUND),
+            ("a copy of a damaged member has a vote", Fault::CountsCopies, SOUND),
+        ],
     )
 }
 
 #[derive(Clone, Copy, PartialEq)]
 enum Fault {
     MixesRounds,
+    CountsCopies,
 }
 
 struct Audit(Option<Fault>);
@@ -36,6 +42,8 @@ struct Audit(Option<Fault>);
 struct World {
     /// Whether each member is damaged. The first one is audited.
     damaged: Vec<bool>,
+    /// How many of the last members are copies.
+    copies: usize,
     round: u64,
     /// Whether each member's last answer to this round had a digest.
     has_answered: Vec<bool>,
@@ -49,6 +57,18 @@ enum Action {
 }
 
 impl World {
+    /// Damages `count` members from `first` on, and the copies.
+    fn new(members: usize, first: usize, count: usize, copies: usize) -> Self {
+        let is_damaged = |node| (first..first + count).contains(&node) || node >= members - copies;
+        World {
+            damaged: (0..members).map(is_damaged).collect(),
+            copies,
+            round: 0,
+            has_answered: vec![false; members],
+            auditor: start(&Auditor::default(), 0, ()),
+        }
+    }
+
     fn digest(&self, node: usize, round: u64) -> u64 {
         if self.damaged.get(node) == Some(&false) { round } else { ROUNDS + round }
     }
@@ -59,18 +79,15 @@ impl Model for Audit {
     type Action = Action;
 
     fn init_states(&self) -> Vec<World> {
-        let world = |members: usize, count: usize, first: usize| World {
-            damaged: (0..members).map(|node| (first..first + count).contains(&node)).collect(),
-            round: 0,
-            has_answered: vec![false; members],
-            auditor: start(&Auditor::default(), 0, ()),
-        };
-        let sizes =
-            (2..=5).flat_map(|members| (0..=members / 2).map(move |count| (members, count)));
-        let worlds = sizes.flat_map(|(members, count)| {
-            (0..=count.min(1)).map(move |first| world(members, count, first))
-        });
-        worlds.collect()
+        let mut worlds = Vec::new();
+        for members in 2..=5 {
+            for count in 0..=members / 2 {
+                worlds.extend((0..=count.min(1)).map(|first| World::new(members, first, count, 0)));
+                let copies = (1..members - count).filter(|_| count > 0);
+                worlds.extend(copies.map(|copies| World::new(members, 1, count, copies)));
+            }
+        }
+        worlds
     }
 
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
@@ -93,7 +110,12 @@ impl Model for Audit {
                 world.round += 1;
                 world.has_answered = (0..members).map(|node| node == 0).collect();
                 let (number, others) = (world.round, Id::vec_from(1..members));
-                (0, Msg::Round { number, others, digests: vec![world.digest(0, number)] })
+                let round = Msg::Round { number, others, digests: vec![world.digest(0, number)] };
+                deliver(&Auditor::default(), &mut world.auditor, (0, 0, round));
+                let agreed_in = if self.0 == Some(Fault::CountsCopies) { 2 } else { 1 };
+                let copied_in = |node| if node >= members - world.copies { 2 } else { 0 };
+                let copied_in = (1..members).map(|node| (Id::from(node), copied_in(node)));
+                (0, Msg::copies(agreed_in, copied_in.collect()))
             }
             Action::Answer { node, round, has_digest } => {
                 if round == world.round && node < members {

@@ -15,7 +15,7 @@ use stateright::actor::{ActorModelAction, Envelope};
 
 const COUNT: Op = Op::Increment(1);
 
-pub(super) fn systems() -> [System; 5] {
+pub(super) fn systems() -> [System; 6] {
     use MemoryRule::*;
     [
         System::new(
@@ -55,6 +55,13 @@ pub(super) fn systems() -> [System; 5] {
              them without a group; 1 attempt; no resend",
             4_949,
             crash,
+            &[],
+        ),
+        System::new(
+            "group-repair",
+            "2 nodes, of which 1 lacks a key, and is told to compare at once; no operation",
+            4,
+            repair,
             &[],
         ),
         System::new(
@@ -115,6 +122,14 @@ pub(crate) fn stop(without: Option<MemoryRule>) -> Model {
     let (src, dst, msg) = (1.into(), 0.into(), Packet::Extension(Extension::Stopping));
     let model = searched(&setup, &[], without).in_flight([Envelope { src, dst, msg }]);
     without_resends(model).property(restarts_with_fence())
+}
+
+pub(crate) fn repair(without: Option<MemoryRule>) -> Model {
+    let setup = Setup::new([Client::new(0, [])]).of_two();
+    let setup = setup.planted([0], Planted::value(0, "1")).repairs([1]);
+    let msg = Packet::Extension(Extension::CompareNow);
+    let told = Envelope { src: 2.into(), dst: 1.into(), msg };
+    without_resends(searched(&setup, &[], without).in_flight([told]))
 }
 
 fn crash(without: Option<MemoryRule>) -> Model {

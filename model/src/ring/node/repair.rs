@@ -21,7 +21,9 @@
 //!
 //! A round reads every register three times, so repair dominates the cost of an idle node. After
 //! its first round in a view, a node with many keys therefore slows down. When it receives a missed
-//! write, it returns to the normal pace for the rest of that round.
+//! write, it returns to the normal pace for the rest of that round. A node that may have missed
+//! writes ends each pause early ([`CompareNow`](crate::extension::Extension::CompareNow)), until it
+//! has compared all keys.
 //!
 //! **A repaired register is a copy, never a vote**, like a register that a newcomer fetches. A copy
 //! with ballot b says that another node has accepted b. That is true whatever this node has
@@ -57,6 +59,7 @@ use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
+use std::time::Duration;
 
 /// Maximum number of registers in a slice, which is the range that one digest covers.
 const SLICE_ROWS: usize = 512;
@@ -143,6 +146,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let walk = RepairCursor { from: slice.after, upto: slice.upto, copied: false, again };
         if state.walk != walk {
             state.to_mut().walk = walk;
+        }
+    }
+
+    /// Ends the pause before the next comparison.
+    pub(crate) fn on_compare_now(&self, out: &mut Out<RingActor<S, M>>) {
+        if self.timeouts.repair.is_some() {
+            out.set_timer(Timer::Repair, Duration::ZERO..Duration::ZERO);
         }
     }
 
