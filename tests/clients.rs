@@ -12,9 +12,11 @@ mod deadline;
 mod failover;
 mod other_chains;
 mod pressure;
+mod restarts;
 mod slots;
 
 use self::failover::count_through_faults;
+use self::restarts::keep_through_faults;
 use crate::harness::keys::{PASSWORD, guarded};
 use crate::harness::{Cluster, Protocol, eventually, has_tool, not_tested, start};
 use redis::{Commands, FromRedisValue, Value, from_redis_value_ref};
@@ -122,12 +124,18 @@ fn libraries_of_python() {
         installed.push((dir, uses));
     }
     drop((clusters, guarded));
-    let counts = |(dir, uses): &(TempDir, &str)| {
-        let mut python = python(dir.path(), "counts");
-        python.arg(uses);
-        python
+    let programs = |name: &str| {
+        let program = |(dir, uses): &(TempDir, &str)| {
+            let mut python = python(dir.path(), name);
+            python.arg(uses);
+            python
+        };
+        installed.iter().map(program).collect()
     };
-    count_through_faults(|| installed.iter().map(counts).collect());
+    std::thread::scope(|scope| {
+        scope.spawn(|| keep_through_faults(programs("keeps")));
+        count_through_faults(|| programs("counts"));
+    });
 }
 
 #[test]
@@ -155,10 +163,14 @@ fn libraries_of_node() {
         lets_in(&mut node, &cluster);
         run(&mut node).unwrap_or_else(|why| panic!("by TLS: {why}"));
     }
-    count_through_faults(|| {
+    let programs = |name: &str| {
         let mut node = Command::new("node");
-        node.current_dir(dir.path()).arg(program("counts.mjs"));
+        node.current_dir(dir.path()).arg(program(name));
         vec![node]
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| keep_through_faults(programs("keeps.mjs")));
+        count_through_faults(|| programs("counts.mjs"));
     });
 }
 

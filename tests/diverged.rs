@@ -72,6 +72,29 @@ fn two_members_that_differ_are_reported_and_both_stay() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_copy_of_the_wrong_member_does_not_outvote_the_right_one() {
+    let mut cluster = diverged(2, "k".into());
+    let is_disputed = |cluster: &Cluster| cluster.words().contains("cannot tell which is right");
+    eventually("status says that they differ", || is_disputed(&cluster));
+    cluster.operate("join").unwrap();
+    cluster.add();
+    cluster.restart(2);
+    cluster.until_role(1, 2, "tail");
+    eventually("the copy has compared its data", || {
+        let words = cluster.words();
+        assert!(
+            !words.contains("data differed") && !words.contains("the other members"),
+            "{words}"
+        );
+        cluster.report()["health"]["3"]["problems"].to_string().contains("cannot tell")
+    });
+    let mut head = cluster.connect(0);
+    redis::cmd("CONFIG").arg(("SET", "read-policy", "eventual")).exec(&mut head).unwrap();
+    assert_eq!(answer(|| head.get::<_, u32>("k")), 100);
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_damaged_tail_is_found_while_clients_write_over_a_long_link() {
     let (cluster, _links) = Cluster::on_network(Protocol::Chain, "rtt=60ms");
     let (cluster, stop) = (damaged(cluster, "k".into()), AtomicBool::default());

@@ -3,7 +3,7 @@
 use crate::harness::{Cluster, answer, eventually, role_of};
 use redis::Commands;
 use rustix::process::Signal;
-use std::sync::mpsc::{TryRecvError, channel};
+use std::sync::mpsc::{TryRecvError, sync_channel};
 
 fn log(cluster: &Cluster, node: usize) -> String {
     std::fs::read_to_string(cluster.log_file(node)).unwrap()
@@ -31,7 +31,7 @@ fn a_rolling_restart_gives_no_error_and_loses_no_write() {
         let (mut client, count) = (cluster.connect(through), &mut count);
         std::thread::scope(|scope| {
             // The client ends when this is dropped, also by a panic.
-            let (_goes_on, told) = channel::<()>();
+            let (_goes_on, told) = sync_channel::<()>(0);
             scope.spawn(move || {
                 while told.try_recv() == Err(TryRecvError::Empty) {
                     *count += 1;

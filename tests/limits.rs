@@ -240,6 +240,23 @@ fn lowered_limits_ask_for_a_restart_and_hide_nothing_from_an_export() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn an_export_has_more_functions_than_fit_into_a_reply() {
+    let cluster = one_node(Protocol::Chain, |file| set_memory(file, "384MiB"));
+    let (mut connection, padding) = (cluster.connect(0), "-".repeat(200_000));
+    for at in 0..60 {
+        let code =
+            format!("#!lua name=l{at}\nredis.register_function('f{at}', function() end){padding}");
+        redis::cmd("FUNCTION").arg(("LOAD", code)).exec(&mut connection).unwrap();
+    }
+    let file = cluster.dir.path().join("keys");
+    cluster.operate(&format!("export {}", file.display())).unwrap();
+    assert_eq!(fs::read_to_string(&file).unwrap().matches("#!lua name=").count(), 60);
+    let again = cluster.operate(&format!("import {}", file.display())).unwrap_err();
+    assert!(again.contains("the cluster has libraries"), "{again}");
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn pops_with_large_replies_wait_for_memory_and_lose_nothing() {
     assert!((0..3).any(|_| large_pops_are_seen_waiting()), "no pop was seen to wait");
 }

@@ -146,7 +146,7 @@ fn a_log_says_how_much_of_it_is_lost() {
     eventually("a line is lost", || lost(&cluster, 0) > 0);
 
     let reader = BufReader::new(File::open(&fifo).expect("a pipe"));
-    let (tell, told) = std::sync::mpsc::channel();
+    let (tell, told) = std::sync::mpsc::sync_channel(1);
     std::thread::spawn(move || {
         let said = |line: &String| line.contains("log lines could not be written");
         let _ = tell.send(reader.lines().map_while(Result::ok).find(said));

@@ -168,7 +168,7 @@ fn a_member_that_slept_through_its_removal_never_returns_an_old_value() {
             eventually("others write", || written.load(Ordering::SeqCst) > before + 20);
             let asking: Vec<_> = (sleepers.iter_mut())
                 .map(|sleeper| {
-                    let (sent, is_sent) = std::sync::mpsc::channel();
+                    let (sent, is_sent) = std::sync::mpsc::sync_channel(1);
                     let asking = scope.spawn(move || {
                         sent.send(()).expect("somebody waits");
                         ask(sleeper)

@@ -24,6 +24,8 @@ x-node: &node
   pull_policy: never
   restart: unless-stopped
   stop_signal: SIGTERM
+  # A node waits up to 25 s for the commands that it has accepted.
+  stop_grace_period: 30s
   ulimits: { nofile: 65536 }
   # A node takes three quarters of this. It needs 512 MiB, or 5 GiB for the largest commands.
   mem_limit: 1g

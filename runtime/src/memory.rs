@@ -1,7 +1,7 @@
 //! How much memory the system offers to this process.
 
 use std::fs::read_to_string;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Returns the machine's memory in bytes.
 pub fn of_machine() -> Option<u64> {
@@ -16,20 +16,39 @@ pub fn of_cgroup() -> Option<u64> {
     lowest_limit(&read_to_string("/proc/self/cgroup").ok()?, Path::new("/sys/fs/cgroup"))
 }
 
-/// A container may see its own group at `root`, whatever path `groups` gives for it.
+/// Says whether that limit is of a cgroup in which this process is alone.
+pub fn has_cgroup_to_itself() -> bool {
+    let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();
+    is_alone(&groups, Path::new("/sys/fs/cgroup"), std::process::id())
+}
+
+fn is_alone(groups: &str, root: &Path, process: u32) -> bool {
+    let lowest = limits(groups, root).into_iter().min();
+    let processes = lowest.and_then(|(_, dir)| read_to_string(dir.join("cgroup.procs")).ok());
+    processes.is_some_and(|all| all.trim() == process.to_string())
+}
+
 fn lowest_limit(groups: &str, root: &Path) -> Option<u64> {
-    let limit = |line: &str| {
-        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
+    limits(groups, root).into_iter().map(|(bytes, _)| bytes).min()
+}
+
+/// Lists the limits with the directories of their groups. A container may see its own group at
+/// `root`, whatever path `groups` gives for it.
+fn limits(groups: &str, root: &Path) -> Vec<(u64, PathBuf)> {
+    let mut limits = Vec::new();
+    for (controllers, group) in
+        groups.lines().filter_map(|it| it.split_once(':')?.1.split_once(":/"))
+    {
         let file = match controllers {
             "" => "memory.max",
             "memory" => "memory.limit_in_bytes",
-            _ => return None,
+            _ => continue,
         };
-        let files =
-            Path::new(group).ancestors().map(|it| root.join(controllers).join(it).join(file));
-        files.filter_map(|file| read_to_string(file).ok()?.trim().parse::<u64>().ok()).min()
-    };
-    groups.lines().filter_map(limit).min()
+        let dirs = Path::new(group).ancestors().map(|it| root.join(controllers).join(it));
+        let limit = |dir: &Path| read_to_string(dir.join(file)).ok()?.trim().parse::<u64>().ok();
+        limits.extend(dirs.filter_map(|dir| Some((limit(&dir)?, dir))));
+    }
+    limits
 }
 
 #[cfg(test)]
@@ -51,5 +70,23 @@ mod tests {
         }
         let groups = ["0::/a/b/c", "5:cpu:/a\n4:memory:/docker/1\n0::/", "0::/"];
         assert_eq!(groups.map(|it| lowest_limit(it, root.path())), [Some(700), Some(500), None]);
+    }
+
+    #[test]
+    fn a_limit_is_a_process_s_own_only_if_nobody_else_is_in_its_group() {
+        let root = tempfile::tempdir().unwrap();
+        let group = root.path().join("slice/node");
+        std::fs::create_dir_all(&group).unwrap();
+        let write = |file: &str, text| std::fs::write(group.join(file), text).unwrap();
+        let is_alone = || is_alone("0::/slice/node", root.path(), 7);
+        write("memory.max", "2000");
+        write("cgroup.procs", "7\n");
+        assert!(is_alone());
+        write("cgroup.procs", "7\n8\n");
+        assert!(!is_alone());
+        write("cgroup.procs", "7\n");
+        write("../memory.max", "1000");
+        write("../cgroup.procs", "");
+        assert!(!is_alone());
     }
 }

@@ -174,7 +174,7 @@ mod tests {
     use std::borrow::Cow;
     use std::net::UdpSocket;
     use std::path::Path;
-    use std::sync::mpsc::{Receiver, channel};
+    use std::sync::mpsc::{Receiver, sync_channel};
     use std::time::{Duration, Instant};
 
     const PROGRAM: usize = 9;
@@ -208,7 +208,7 @@ mod tests {
         file: &Path,
         at: &[SocketAddr],
     ) -> Result<(Spawned<u64>, Heard), SpawnError> {
-        let (tell, heard) = channel();
+        let (tell, heard) = sync_channel(1024);
         let addresses = at.iter().enumerate().map(|(id, at)| (Id::from(id), *at));
         let (disk, config) = (WholeDisk::open(file).unwrap(), TransportConfig::default());
         let listener = move |dst, number| tell.send((dst, number)).unwrap_or_default();

@@ -1,6 +1,8 @@
 //! Tests of the driver's guarantees. They do not depend on timing: disks block on channels, the
 //! clock is manual, and every wait is for a condition.
 
+#![expect(clippy::disallowed_methods, reason = "a test bounds what it sends")]
+
 use std::borrow::Cow;
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};

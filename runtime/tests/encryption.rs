@@ -1,5 +1,7 @@
 //! Tests encrypted transports against forged, damaged and replayed datagrams.
 
+#![expect(clippy::disallowed_methods, reason = "a test bounds what it sends")]
+
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};

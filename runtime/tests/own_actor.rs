@@ -3,6 +3,8 @@
 //!
 //! Use it as a template. (`examples/counter.rs` is smaller, and runs real processes.)
 
+#![expect(clippy::disallowed_methods, reason = "a test bounds what it sends")]
+
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -3,6 +3,8 @@
 //!
 //! One thread drives both nodes and the relay between them.
 
+#![expect(clippy::disallowed_methods, reason = "a test bounds what it sends")]
+
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::mpsc::{self, channel};

@@ -1,5 +1,7 @@
 //! Tests fragmentation over faulty links, packing, limits and invalid datagrams.
 
+#![expect(clippy::disallowed_methods, reason = "a test bounds what it sends")]
+
 use std::io::ErrorKind;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::mpsc::{Receiver, channel};

@@ -44,6 +44,7 @@ mod names;
 mod otlp;
 #[cfg(test)]
 mod reference;
+mod restrictions;
 mod ring;
 mod settings;
 mod table;
@@ -62,8 +63,10 @@ pub use grow::Changes;
 pub(crate) use grow::{OTHER_CHAINS, without_nodes};
 pub(crate) use http::Http;
 pub use keys::{KEY_FILE, KeysError, read as read_keys, write as write_keys};
+pub(crate) use limits::memory_warning;
 #[cfg(feature = "otlp")]
 pub(crate) use otlp::Otlp;
+pub(crate) use restrictions::Restrictions;
 pub use ring::{OnQuorumLoss, RingConfig};
 pub use settings::Settings;
 pub(crate) use table::NodeTable;

@@ -13,6 +13,8 @@ pub mod files;
 #[cfg(test)]
 #[path = "../../tests/golden/lines.rs"]
 mod golden;
+#[doc(hidden)]
+pub mod internal;
 pub mod local;
 pub mod members;
 mod mutex;

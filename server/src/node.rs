@@ -462,7 +462,11 @@ impl<P: Operate> Running<P> {
             room,
             full: Mutex::default(),
             of_chains: Mutex::default(),
+            moving: Mutex::default(),
             reach: Mutex::default(),
+            failed_probe: Mutex::default(),
+            announced: Mutex::default(),
+            taken_out: Mutex::default(),
             slow: Mutex::default(),
             clocks: Clocks::new(Arc::clone(&inputs.time)),
             inputs,
@@ -638,6 +642,7 @@ fn start_tasks<P: Operate>(
     if !is_led {
         beside.spawn_boxed(operate::watch_sync_delay(context.dir.clone()));
         beside.spawn_boxed(watch_contact(Arc::clone(context)));
+        beside.spawn_boxed(operate::watch_taken_out(Arc::clone(context)));
         beside.spawn_boxed(watch_coordinators(Arc::clone(context)));
     }
     beside.spawn_boxed(P::run_background(Arc::clone(context)));
@@ -711,7 +716,7 @@ fn transport_config(
     keys: Vec<Key>,
 ) -> TransportConfig {
     let (number, mtu) = (cluster.wire_number_with(hashing), cluster.mtu);
-    let greeting = greeting(&cluster.settings_with(hashing));
+    let greeting = greeting(&cluster.announced_settings(hashing));
     let usual = TransportConfig::default();
     let socket_buffer = tuning.socket_buffer().map_or(usual.socket_buffer, |bytes| bytes as usize);
     let [kept, held] = [memory.transfer_bytes(); 2];

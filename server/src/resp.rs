@@ -46,8 +46,9 @@
 //! [`Limits`] bounds the number of connections, and each connection's commands in flight and unsent
 //! replies. The server stops reading from a connection at a limit, so TCP slows the client down. A
 //! client that reads no replies may be sending its whole pipeline first, so its input is buffered
-//! up to [`Limits::waiting_bytes`] before it is disconnected. When all connections together exceed
-//! [`Limits::memory_bytes`], those that use the most memory are closed.
+//! up to [`Limits::waiting_bytes`] before it is disconnected. While the queued commands of all
+//! connections take a third of [`Limits::memory_bytes`], each connection takes one command at a
+//! time. When they exceed that limit all the same, those that use the most memory are closed.
 //!
 //! Pipelines and key scans yield the thread after about 2 ms. A single handler is not interrupted,
 //! but `EXEC` gives up after 150 ms of CPU time. As in Redis, a request from a web page (`POST`,
@@ -109,7 +110,7 @@ mod window;
 mod wire;
 mod words;
 
-pub(crate) use backend::{Backend, BackupSnapshot, Registers, Stored, TooOld};
+pub(crate) use backend::{Backend, BackupSnapshot, Peer, Registers, Stored, TooOld, Unready};
 #[doc(hidden)]
 pub use backend::{Failure, ReadSnapshot, Run};
 pub(crate) use events::Events;

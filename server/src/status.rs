@@ -20,7 +20,8 @@ use std::fmt::{self, Display, Formatter};
 /// This program as it was called, for hints that can be typed again.
 pub fn me() -> String {
     let typed = std::env::args_os().next().unwrap_or_default().to_string_lossy().into_owned();
-    if typed.is_empty() { "chainring".to_string() } else { typed }
+    let word = shlex::try_quote(&typed).ok().filter(|_| !typed.is_empty());
+    word.map_or_else(|| "chainring".to_string(), Into::into)
 }
 
 /// When the disk of a node was nearly full, it is so until the node has room for so many bytes.

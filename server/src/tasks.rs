@@ -38,7 +38,7 @@ mod tests {
         assert_eq!(spawn_blocking(|| vec![7]).await.unwrap(), [7]);
         let panicked = spawn_blocking::<()>(|| std::panic::resume_unwind(Box::new(7_u8))).await;
         assert_eq!(panicked.unwrap_err().into_panic().downcast_ref(), Some(&7_u8));
-        let (sender, receiver) = mpsc::channel();
+        let (sender, receiver) = mpsc::sync_channel(1);
         drop(spawn_blocking(move || sender.send(())));
         receiver.recv_timeout(Duration::from_secs(60)).unwrap();
     }

@@ -162,6 +162,7 @@ impl Browser {
 
 /// What it says, each message ended by a zero.
 fn messages(output: impl std::io::Read + Send + 'static) -> Receiver<Value> {
+    #[expect(clippy::disallowed_methods, reason = "a test bounds what it asks for")]
     let (sender, receiver) = channel();
     std::thread::spawn(move || {
         for message in BufReader::new(output).split(0).map_while(Result::ok) {

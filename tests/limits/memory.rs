@@ -5,6 +5,8 @@ use crate::batches::client::Client;
 use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
 use redis::{Commands, Pipeline, Value, cmd, pipe};
 use std::fs;
+use std::io::Write;
+use std::net::TcpStream;
 use std::path::Path;
 use std::thread::{scope, sleep};
 use std::time::Duration;
@@ -249,4 +251,36 @@ fn a_large_value_takes_at_most_four_times_its_size_at_each_member() {
     for node in 0..3 {
         assert!(answer(|| cluster.connect(node).get::<_, Vec<u8>>("k")) == value);
     }
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn the_commands_of_clients_that_have_left_keep_their_share() {
+    const LEAST: usize = 384;
+    let least = |file: &Path| set_memory(file, "384MiB");
+    let value = "v".repeat(6000);
+    let commands = each(20, |it, at| it.set(at, &value)).get_packed_pipeline();
+    for protocol in [Protocol::Chain, Protocol::Ring] {
+        let setup = Setup { protocol, before_start: Some(least), ..Setup::default() };
+        let (cluster, _links) = Cluster::set_up_on(setup, "narrow");
+        cluster.until_newest_level();
+        // Together they send more than the node may hold, and far more than its links carry.
+        for _ in 0..5000 {
+            let mut client = TcpStream::connect(cluster.resp[0]).unwrap();
+            client.set_nonblocking(true).unwrap();
+            _ = client.write_all(&commands);
+            assert!(used(&cluster).iter().all(|mib| *mib <= LEAST), "{:?}", used(&cluster));
+        }
+        answer(|| cluster.connect(0).set::<_, _, ()>("afterwards", 1));
+        assert!(used(&cluster).iter().all(|mib| *mib <= LEAST), "{:?}", used(&cluster));
+    }
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn more_memory_than_the_machine_has_is_reported() {
+    let cluster = super::one_node(Protocol::Chain, |file| set_memory(file, "1TiB"));
+    let warning = "`memory` is 1048576 MiB, but ";
+    assert!(cluster.words().contains(warning), "{}", cluster.words());
+    assert!(fs::read_to_string(cluster.log_file(0)).unwrap().contains(warning));
 }

@@ -214,6 +214,7 @@ impl Service for Memory {
         };
         let memory = self.clone();
         let snapshot = Box::new(move || Some(memory.snapshot(level)));
+        #[expect(clippy::disallowed_methods, reason = "each run has a share of the admission")]
         let (sender, mut runs) = mpsc::unbounded_channel();
         let (chains, commit) = Chains::detached_at(level, count, sender, snapshot);
         let (memory, commit) = (self.clone(), Arc::new(commit));

@@ -321,6 +321,7 @@ fn start(
     application: Id,
 ) -> Result<(Running, Receiver<Msg>), Box<dyn Error>> {
     let driver = Driver::new(id, node, disk);
+    #[expect(clippy::disallowed_methods, reason = "the application waits for each reply")]
     let (say, said) = channel();
     let routes = Routes::new().inbox(id, driver.inbox()).listener(application, move |_, _, msg| {
         // There is no receiver any more when the program is about to end.

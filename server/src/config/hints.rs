@@ -93,6 +93,8 @@ fn of_meaning(line: &str, message: &str, names: &Names) -> Option<String> {
         "a node listens at an IP address and a port, such as \"0.0.0.0:6380\" or \"[::]:6380\""
     } else if message.ends_with("expected a sequence") {
         "write a list, such as [\"one\", \"another\"]"
+    } else if message.ends_with("expected a string") {
+        "write the value in quotes"
     } else if message.ends_with("expected a boolean") {
         "write true or false, without quotes"
     } else if ["u8", "u32", "u64", "usize"].iter().any(|kind| message.ends_with(kind)) {

@@ -2,7 +2,7 @@
 
 use super::{Cluster, DoorConfig, NodeConfig, Protocol, Tuning, units};
 use chainring_commands::limits::{Limits, Memory, READ_REPLY_BYTES};
-use chainring_runtime::memory::{of_cgroup, of_machine};
+use chainring_runtime::memory::{has_cgroup_to_itself, of_cgroup, of_machine};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -62,12 +62,10 @@ impl LimitsTable {
     /// Returns the memory of node `id`, which runs in this process.
     pub(crate) fn memory_of(&self, cluster: &Cluster, tuning: &Tuning, id: u32) -> Memory {
         let machine = of_machine().unwrap_or(u64::MAX);
-        self.memory_within(
-            cluster.protocol,
-            machine,
-            of_cgroup(),
-            nodes_beside(cluster, tuning, id),
-        )
+        let cgroup = of_cgroup().filter(|it| *it < machine);
+        let is_alone = cgroup.is_some() && has_cgroup_to_itself();
+        let nodes = if is_alone { 1 } else { nodes_beside(cluster, tuning, id) };
+        self.memory_within(cluster.protocol, machine, cgroup, nodes)
     }
 
     /// Returns the setting or its default. Only under a cgroup's limit does the default lower a
@@ -112,6 +110,21 @@ impl LimitsTable {
             Some(format!("{key} = {set} is not between {least} and {most}{unit}"))
         })
     }
+}
+
+/// Returns a warning if a node plans for more memory than this process can have.
+pub(crate) fn memory_warning(memory: Memory) -> Option<String> {
+    let offers = [(of_machine(), "this machine has"), (of_cgroup(), "its cgroup allows")];
+    let (bytes, who) = offers.into_iter().filter_map(|(bytes, who)| Some((bytes?, who))).min()?;
+    (u64::from(memory.0) << 20 > bytes).then(|| {
+        format!(
+            "`memory` is {} MiB, but {who} only {} MiB, so the node may be killed: lower `memory` \
+             in [limits] (to {} MiB at the least), or give it more",
+            memory.0,
+            bytes >> 20,
+            Memory::LEAST.0
+        )
+    })
 }
 
 /// Counts the nodes on the machine of node `id`, by their hosts as the cluster file names them.

@@ -9,10 +9,18 @@ use super::{Cluster, Protocol};
 use chainring_commands::internal::cold;
 use chainring_commands::shard_map::Hashing;
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The values of settings as text, by name.
 pub type Settings = BTreeMap<String, String>;
+
+/// The settings that each chain has.
+const FIRST_NODES: &str = "first members and coordinators";
+const MIN_COPIES: &str = "min-copies";
+
+/// The most chains whose settings a greeting has one by one.
+const NAMED_CHAINS: usize = 4;
 
 impl Cluster {
     /// Returns the settings that all nodes must agree on.
@@ -25,8 +33,7 @@ impl Cluster {
         settings.insert("protocol".to_string(), self.protocol.name().to_string());
         for chain in self.chains().filter(|_| !self.has_forgotten()) {
             let first = (self.first_members(chain), self.coordinators(chain));
-            let print = format!("of fingerprint {:016x}", xxh3_64(format!("{first:?}").as_bytes()));
-            settings.insert(of_chain(self, "first members and coordinators", chain), print);
+            settings.insert(of_chain(self, FIRST_NODES, chain), fingerprint(&first));
         }
         settings
     }
@@ -43,6 +50,21 @@ impl Cluster {
         settings
     }
 
+    /// Returns the settings for a greeting, whose size is bounded. With many chains, each setting
+    /// of theirs has one fingerprint for all.
+    pub(crate) fn announced_settings(&self, hashing: Hashing) -> Settings {
+        let mut settings = self.settings_with(hashing);
+        let count = self.chains().count();
+        for name in [FIRST_NODES, MIN_COPIES].into_iter().filter(|_| count > NAMED_CHAINS) {
+            let values = self.chains().map(|chain| settings.remove(&of_chain(self, name, chain)));
+            let values = Vec::from_iter(values.flatten());
+            if !values.is_empty() {
+                settings.insert(format!("{name} of all {count} chains"), fingerprint(&values));
+            }
+        }
+        settings
+    }
+
     fn settings_of_chains(&self) -> Settings {
         let views = self.timeouts.views();
         let times = [
@@ -55,9 +77,13 @@ impl Cluster {
             times.map(|(name, time)| (name.to_string(), format!("{} ms", time.as_millis())));
         let copies = self
             .chains()
-            .map(|chain| (of_chain(self, "min-copies", chain), self.copies(chain).to_string()));
+            .map(|chain| (of_chain(self, MIN_COPIES, chain), self.copies(chain).to_string()));
         cold::map(times.into_iter().chain(copies))
     }
+}
+
+fn fingerprint(value: &dyn Debug) -> String {
+    format!("of fingerprint {:016x}", xxh3_64(format!("{value:?}").as_bytes()))
 }
 
 /// Returns the name of a per-chain setting.

@@ -76,7 +76,9 @@ impl Network {
                     .ok_or("write a percentage from 0% to 100%, such as 0.1%")?;
             }
             "rate" => {
-                let mut units = [("kbit", 1e3), ("mbit", 1e6), ("gbit", 1e9)].into_iter();
+                let units = [("kbit", 1e3), ("mbit", 1e6), ("gbit", 1e9)];
+                let mut units =
+                    units.into_iter().chain([("kbps", 1e3), ("mbps", 1e6), ("gbps", 1e9)]);
                 self.megabits = (units.find_map(|(unit, bits)| Some(number(unit)? * bits / 1e6)))
                     .filter(|megabits| (0.01..=100_000.0).contains(megabits))
                     .ok_or("write a rate from 10kbit to 100Gbit, such as 100Mbit")?;

@@ -3,9 +3,10 @@
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
 /// The name of the cluster file in its directory.
@@ -157,11 +158,18 @@ impl Processes {
 
     /// Kills a node with SIGKILL.
     pub fn kill(&mut self, id: u32) -> Result<(), String> {
+        self.end(id).map(drop)
+    }
+
+    /// Kills a node with SIGKILL. Returns its exit status if it had ended by itself.
+    pub fn end(&mut self, id: u32) -> Result<Option<ExitStatus>, String> {
         let place = self.children.iter().position(|(child, _)| *child == id);
         let place = place.ok_or(format!("node {id} does not run"))?;
         let (_, mut child) = self.children.remove(place);
-        let killed = child.kill().and_then(|()| child.wait());
-        killed.map(drop).map_err(|error| format!("cannot kill node {id}: {error}"))
+        let failed = |error| format!("cannot kill node {id}: {error}");
+        let earlier = child.try_wait().map_err(failed)?;
+        let status = child.kill().and_then(|()| child.wait()).map_err(failed)?;
+        Ok(earlier.or(Some(status).filter(|it| it.signal() != Some(Signal::KILL.as_raw()))))
     }
 
     /// The process of a node, if it has not been seen to end.
@@ -237,7 +245,7 @@ fn bound(log: &Path, old: &Path, largest: u64) -> std::io::Result<()> {
 
 /// Tells when a node has said its first line, which is that it serves.
 fn first_line(said: impl std::io::Read + Send + 'static) -> Receiver<()> {
-    let (tell, told) = channel();
+    let (tell, told) = sync_channel(1);
     std::thread::spawn(move || {
         let mut lines = BufReader::new(said).lines();
         if let Some(Ok(_)) = lines.next() {
@@ -267,5 +275,19 @@ mod tests {
             bound(&log, &old, 5).expect("ours");
             assert_eq!((read(&log).as_str(), read(&old).as_str()), (now, before));
         }
+    }
+
+    #[test]
+    fn an_exit_before_a_kill_is_reported() {
+        let mut processes = Processes::new(Path::new("."), How::default());
+        for (id, script) in [(1, "exit 0"), (2, "kill -KILL $$"), (3, "read line")] {
+            let child = Command::new("sh").args(["-c", script]).stdin(Stdio::piped()).spawn();
+            processes.children.push((id, child.unwrap()));
+        }
+        while !(processes.has_ended(1) && processes.has_ended(2)) {
+            std::thread::yield_now();
+        }
+        let ends = [1, 2, 3].map(|id| processes.end(id).unwrap().map(|status| status.code()));
+        assert_eq!(ends, [Some(Some(0)), Some(None), None]);
     }
 }

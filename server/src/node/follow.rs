@@ -87,7 +87,7 @@ fn apply(
          settings and users"
     })?;
     // Users are updated even if the rest of the file is refused.
-    clients.follow(&newer, &Tuning::parse(text).map_err(|error| error.to_string())?);
+    clients.follow(text, &newer, &Tuning::parse(text).map_err(|error| error.to_string())?);
     let followed = members.follow(text);
     members.note_users(&newer);
     followed.map_err(|why| format!("cluster file change ignored, except for users: {why}"))

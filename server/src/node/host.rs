@@ -36,8 +36,9 @@ impl Host {
     /// # Errors
     /// When the process runs out of threads or file descriptors.
     pub fn start() -> io::Result<Self> {
+        #[expect(clippy::disallowed_methods, reason = "only a node's start submits jobs")]
         let (jobs, mut queue): (Jobs, _) = mpsc::unbounded_channel();
-        let (sender, started) = sync::mpsc::channel();
+        let (sender, started) = sync::mpsc::sync_channel(1);
         // The runtime is built on the new thread, because it cannot be dropped inside another one.
         let run = move || match Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => {

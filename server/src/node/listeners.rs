@@ -88,7 +88,8 @@ fn extension_listener(activity: Arc<Activity>) -> (Listener, mpsc::Receiver<(Id,
             | Extension::AcceptKeys(_)
             | Extension::AcceptedKeys(_)
             | Extension::Synced
-            | Extension::Stopping => {}
+            | Extension::Stopping
+            | Extension::CompareNow => {}
         }
     };
     (Box::new(listener), heard)

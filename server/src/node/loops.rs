@@ -33,7 +33,7 @@ impl Loops {
 
 /// Starts an event-loop thread that runs until the sender of `alive` is dropped.
 fn start(mut alive: watch::Receiver<()>) -> io::Result<Handle> {
-    let (sender, receiver) = mpsc::channel();
+    let (sender, receiver) = mpsc::sync_channel(1);
     // The runtime is built on the new thread, because it cannot be dropped inside another runtime.
     let run = move || match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => {

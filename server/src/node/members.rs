@@ -38,6 +38,8 @@ pub(crate) struct Membership {
     pub tuning: Tuning,
     /// This node's memory. Its default depends on the nodes that were listed at the start.
     pub memory: Memory,
+    /// Says so if that is more than the node can have.
+    pub memory_warning: Option<String>,
     /// The newest replica of each chain at the start.
     chains: Vec<u32>,
     announced: Addresses,
@@ -123,9 +125,13 @@ impl Membership {
             ..node.clone()
         };
         resolver::check_ip_version(&cluster, &tuning, node).await?;
+        let memory = tuning.limits.unwrap_or_default().memory_of(&cluster, &tuning, node.id);
+        let memory_warning = crate::config::memory_warning(memory);
+        memory_warning.iter().for_each(|warning| warn!("{warning}"));
         let this = Membership {
             own,
-            memory: tuning.limits.unwrap_or_default().memory_of(&cluster, &tuning, node.id),
+            memory,
+            memory_warning,
             tuning,
             chains: cluster.chains().map(|chain| cluster.newest_replica(chain)).collect(),
             announced,
@@ -178,6 +184,11 @@ impl Membership {
     /// Returns a node's zone, which may change while it runs.
     pub fn zone(&self, id: u32) -> Option<String> {
         self.lock().known.addresses(id)?.zone.clone()
+    }
+
+    /// Returns the name of a node's machine.
+    pub fn host(&self, id: u32) -> Option<String> {
+        Some(self.lock().known.addresses(id)?.udp.host().to_lowercase())
     }
 
     /// See [`Members::digest`].

@@ -229,7 +229,10 @@ impl<P: Observe> Watch<P> {
         let before = self.actor.lock().replace(view.clone());
         let ActorConfig { role, chain, .. } = self.actor.config;
         let words = || P::describe_view(view, &|ids| self.actor.names(ids.iter().copied()));
-        self.actor.views.note(chain, epoch, words);
+        // Epoch 0 is the placeholder of a node that has not learned of any view yet.
+        if epoch > 0 {
+            self.actor.views.note(chain, epoch, words);
+        }
         let Some(before) = before.filter(|_| role != Role::Gateway) else {
             return;
         };

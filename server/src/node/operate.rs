@@ -14,11 +14,14 @@ mod health;
 mod links;
 mod memory;
 mod network;
+mod notes;
+mod ready;
 mod removals;
 mod room;
 mod slow_disk;
 mod slow_members;
 mod stopping;
+mod taken_out;
 mod zones;
 
 pub(crate) use access::{Access, Unapplied};
@@ -26,18 +29,20 @@ pub(crate) use clocks::{Clocks, clock_listener, watch_clocks};
 pub(crate) use contact::watch_contact;
 pub(crate) use context::{Context, yes_or_no};
 pub(crate) use coordinators::watch_coordinators;
-pub(crate) use greeting::watch_levels;
+pub(crate) use greeting::{Notice, Notices, watch_levels};
 pub(crate) use links::{LinkWarnings, greeting};
 pub(crate) use memory::watch_memory;
+pub(crate) use notes::Note;
 pub(crate) use room::watch_disks;
 pub(crate) use slow_disk::watch_sync_delay;
 pub(crate) use slow_members::{Measurements, SlowMembers};
 pub(crate) use stopping::Stopping;
+pub(crate) use taken_out::watch_taken_out;
 pub(crate) use zones::Harm;
 
 use crate::node::observe::Observe;
 use crate::node::shaper::Heartbeats;
-use crate::resp::{Executor, Lines, MembershipRequest};
+use crate::resp::{Executor, Lines, MembershipRequest, Unready};
 use crate::status::NodeHealth;
 use chainring_model::extension::Extension;
 use chainring_model::roster::Replicated;
@@ -67,6 +72,18 @@ pub(crate) trait Operate: Observe<View: Replicated> {
     /// Creates the [`Executor`] through which connections submit commands, and starts its
     /// background tasks.
     fn executor(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Executor>;
+
+    /// Returns what keeps a node that is not cut off from being ready.
+    fn unready(node: &Context<Self>) -> Option<Unready>;
+
+    /// Returns whether this node's replica was told to leave.
+    fn is_leaving(node: &Context<Self>) -> bool;
+
+    /// Takes the replicas that an operator has force-removed since the last call, if nobody expects
+    /// them back.
+    fn take_given_up(_node: &Context<Self>) -> BTreeSet<Id> {
+        BTreeSet::new()
+    }
 
     /// Returns the replicas that this node's actors suspect or consider failed.
     fn gone(node: &Context<Self>) -> BTreeSet<Id>;

@@ -1,7 +1,7 @@
 //! Builds the Redis server's options from the cluster file, and reloads users and certificates.
 
 use super::{NodeError, descriptors};
-use crate::config::{Cluster, DoorConfig, NodeConfig, Tuning};
+use crate::config::{Cluster, DoorConfig, NodeConfig, Restrictions, Tuning};
 use crate::node::operate::{Access, Unapplied};
 use crate::resp::{Authenticator, Limits, ServerOptions, Tls, TlsFiles};
 use crate::tasks::spawn_blocking;
@@ -68,6 +68,7 @@ pub(super) struct Follower {
     guard: Authenticator,
     /// Whether the cluster file has defined users at any time since the node started.
     had_users: bool,
+    restrictions: Restrictions,
     pub access: Arc<Access>,
 }
 
@@ -83,6 +84,7 @@ impl Follower {
         Follower {
             started: started.clone(),
             tuning: tuning.clone(),
+            restrictions: Restrictions::of(started, tuning),
             node: node.clone(),
             // This fails only without a current directory, in which case relative paths are
             // unusable anyway.
@@ -94,10 +96,13 @@ impl Follower {
     }
 
     /// Applies the users of a changed cluster file, and reports settings that need a restart.
-    pub fn follow(&mut self, newer: &Cluster, tuning: &Tuning) {
+    pub fn follow(&mut self, text: &str, newer: &Cluster, tuning: &Tuning) {
+        let (mut newer, mut tuning) = (newer.clone(), tuning.clone());
+        let kept = self.restrictions.keep(text, &mut newer, &mut tuning);
+        let (newer, tuning) = (&newer, &tuning);
         let is_locked = self.follow_users(newer, tuning);
         self.access.set_users(newer.users_fingerprint_with(tuning));
-        let mut unapplied = Vec::new();
+        let mut unapplied = Vec::from_iter(kept);
         if is_locked {
             unapplied.push(
                 "the cluster file has no [[user]] any more: all clients are disconnected, and \

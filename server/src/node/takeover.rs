@@ -50,7 +50,8 @@ where
             (Mutex::new((event_loop, None)), Arc::clone(&watchdog.activity));
         let shared = Shared { runtime, event_loop, activity, step_ended: Notify::new() };
         let outcome = thread::scope(|scope| {
-            let ((_alive, alive), (wake, woken)) = (mpsc::channel(), mpsc::sync_channel(1));
+            let (_alive, alive) = mpsc::sync_channel(0);
+            let (wake, woken) = mpsc::sync_channel(1);
             let named = |name: &str| thread::Builder::new().name(name.into());
             let spare = || shared.stand_by(woken);
             (named("watchdog").spawn_scoped(scope, move || watchdog.run(&wake, &alive)))

@@ -3,6 +3,7 @@
 mod registers;
 mod run;
 mod snapshots;
+mod unready;
 
 pub use chainring_model::front::resend::Failure;
 pub(crate) use registers::{Registers, Stored};
@@ -10,12 +11,23 @@ pub use run::Run;
 pub(super) use run::{RunResult, encoded};
 pub use snapshots::ReadSnapshot;
 pub(crate) use snapshots::{BackupSnapshot, TooOld};
+pub(crate) use unready::Unready;
 
 use chainring_commands::Level;
 use chainring_commands::limits::Limits;
 use chainring_commands::shard_map::Base;
 use chainring_model::front::delivery::Member;
 use futures_util::future::BoxFuture;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// What a node has announced of itself, as far as its clients are told.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Peer {
+    pub is_ready: bool,
+    /// Its commit index about a second ago. It is announced only in cluster mode.
+    pub committed: Option<u64>,
+}
 
 /// The interface that a node provides to its client connections. Chains are numbered from 0.
 pub(crate) trait Backend: Send + Sync {
@@ -41,6 +53,36 @@ pub(crate) trait Backend: Send + Sync {
     /// Returns the configured limits on commands, which apply if the level carries limits.
     fn limits(&self) -> Limits;
 
+    /// See [`Service::deadline`](super::Service::deadline).
+    fn deadline(&self) -> Duration {
+        super::DEADLINE
+    }
+
+    /// Returns the round trip to the farthest node.
+    fn round_trip(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Returns why this node is not ready, unless it is.
+    fn unready(&self) -> Option<Unready> {
+        None
+    }
+
+    /// Returns the other nodes that answer, by their ids.
+    fn peers(&self) -> BTreeMap<u32, Peer> {
+        BTreeMap::new()
+    }
+
+    /// Returns the local replica's commit index. A ring has no log, and returns 0.
+    fn committed(&self) -> u64 {
+        0
+    }
+
+    /// Returns this node's zone.
+    fn zone(&self) -> Option<String> {
+        None
+    }
+
     /// Returns the free bytes of the node's disk.
     fn disk_room(&self) -> u64 {
         u64::MAX
@@ -52,7 +94,7 @@ pub(crate) trait Backend: Send + Sync {
     }
 
     /// Returns the nodes of the chains that have no majority in contact with this node.
-    fn out_of_contact(&self) -> std::collections::BTreeSet<u32> {
+    fn out_of_contact(&self) -> BTreeSet<u32> {
         Default::default()
     }
 
@@ -72,7 +114,7 @@ pub(crate) trait Backend: Send + Sync {
     }
 
     /// Returns for how much longer busy nodes postpone deadlines, if they do.
-    fn grace(&self) -> Option<std::time::Duration> {
+    fn grace(&self) -> Option<Duration> {
         None
     }
 
@@ -94,7 +136,7 @@ pub(crate) trait Backend: Send + Sync {
     }
 
     /// Returns the chain of each node that is in the cluster now.
-    fn nodes(&self) -> std::collections::BTreeMap<u32, usize> {
+    fn nodes(&self) -> BTreeMap<u32, usize> {
         Default::default()
     }
 
@@ -105,4 +147,7 @@ pub(crate) trait Backend: Send + Sync {
 
     /// Sets what the node's status says about its chains.
     fn report(&self, _problems: Vec<String>, _warnings: Vec<String>) {}
+
+    /// Sets what the node's status says about a move.
+    fn report_move(&self, _progress: Option<String>) {}
 }

@@ -7,6 +7,10 @@
 //! can be many: while they hold more than a [share](UNAUTHENTICATED_SHARE) of the limit, they are
 //! closed first.
 //!
+//! Clients that send faster than the cluster executes are slowed down before any is closed. Once
+//! queued commands take a third of the limit, the budget is *crowded*, and each connection takes
+//! one command at a time.
+//!
 //! Clients that only read large values should not be closed: twenty clients that each read 60 MiB
 //! are served one after another. A connection that buffers more than [`BULK`] bytes for one reply
 //! waits for one of a few permits. It keeps the permit until the reply is sent, or until its client
@@ -46,6 +50,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// `1 / UNAUTHENTICATED_SHARE` of the memory limit.
 const UNAUTHENTICATED_SHARE: usize = 8;
 
+/// After this many evictions, only a few more are logged.
+const LOGGED: usize = 256;
+
 /// The wait for a large-reply permit fails if no connection obtains a permit for this long.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -55,6 +62,8 @@ pub(super) struct Budget {
     limit: usize,
     /// Total bytes used by all connections, except connections that are being evicted.
     used: AtomicUsize,
+    /// The part of `used` that belongs to commands which wait only for the cluster.
+    commands: AtomicUsize,
     closed: AtomicUsize,
     accounts: Mutex<HashMap<u64, Arc<Entry>>>,
     permits: Arc<Semaphore>,
@@ -94,6 +103,7 @@ fn kibibytes(bytes: usize) -> u32 {
 #[derive(Debug, Default)]
 struct Entry {
     bytes: AtomicUsize,
+    commands: AtomicUsize,
     /// Whether the connection is being evicted. Its bytes then no longer count in `used`.
     closing: AtomicBool,
     /// Whether the client has yet to log in.
@@ -117,6 +127,7 @@ impl Budget {
         Budget {
             limit,
             used: AtomicUsize::new(0),
+            commands: AtomicUsize::new(0),
             closed: AtomicUsize::new(0),
             accounts: Mutex::default(),
             permits: Arc::new(Semaphore::new(permits)),
@@ -184,6 +195,11 @@ impl Budget {
         self.used() > self.limit / 2
     }
 
+    /// Returns whether queued commands take more than a third of the limit.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.commands.load(Ordering::Relaxed) > self.limit / 3
+    }
+
     /// Tries to reserve `bytes` more memory for `grant` without waiting. Returns whether it
     /// succeeded.
     pub(super) fn try_grant(&self, grant: &mut Grant, bytes: usize) -> bool {
@@ -235,9 +251,8 @@ impl Budget {
             self.used.fetch_sub(bytes, Ordering::Relaxed);
             let closed = self.closed.fetch_add(1, Ordering::Relaxed) + 1;
             entry.eviction.notify_one();
-            // Anyone can open unauthenticated connections, so their evictions must not flood the
-            // log.
-            if entry.is_unauthenticated() && !closed.is_power_of_two() {
+            // Clients can connect again at once, so evictions must not flood the log.
+            if (entry.is_unauthenticated() || closed > LOGGED) && !closed.is_power_of_two() {
                 continue;
             }
             let limit = self.limit;
@@ -289,6 +304,15 @@ impl Account {
         }
     }
 
+    /// Records how much of that memory belongs to commands which wait only for the cluster.
+    pub(super) fn note_commands(&self, bytes: usize) {
+        let before = self.entry.commands.load(Ordering::Relaxed);
+        if before != bytes {
+            self.entry.commands.store(bytes, Ordering::Relaxed);
+            self.budget.commands.fetch_add(bytes.wrapping_sub(before), Ordering::Relaxed);
+        }
+    }
+
     /// Records whether the client has yet to log in.
     pub(super) fn set_needs_login(&self, needs_login: bool) {
         self.entry.is_unauthenticated.store(needs_login, Ordering::Relaxed);
@@ -306,6 +330,7 @@ impl Account {
 impl Drop for Account {
     fn drop(&mut self) {
         self.note(0);
+        self.note_commands(0);
         self.budget.accounts().remove(&self.number);
     }
 }

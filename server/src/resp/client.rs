@@ -45,6 +45,8 @@ pub(super) struct Client {
     pub(super) inbox: Inbox,
     /// Whether the connection has ended, although its socket may linger.
     pub(super) is_closing: AtomicBool,
+    /// Whether the client has closed its side of the connection.
+    pub(super) has_ended: AtomicBool,
     /// Notified when the connection must close.
     killed: Notify,
     buffers: BufferSizes,
@@ -140,6 +142,7 @@ impl Clients {
             listens: AtomicBool::new(false),
             inbox: Inbox::default(),
             is_closing: AtomicBool::new(false),
+            has_ended: AtomicBool::new(false),
             killed: Notify::new(),
             buffers: BufferSizes::default(),
             details: Mutex::new(details),

@@ -67,6 +67,9 @@ pub(super) struct Command {
     pub(super) needs_chain: bool,
     /// Whether `CLIENT CACHING` lasts through the command and its subcommands.
     pub(super) keeps_caching: bool,
+    /// Whether libraries send the command by themselves when they connect, and do not repeat it. In
+    /// place of `TRYAGAIN`, the connection tries it again, or closes.
+    pub(super) is_setup: bool,
     /// The definition of the command, if replicas execute it. It overrides `flags.words`,
     /// `arguments` and `differs`, and determines the keys and rights that depend on the arguments.
     pub(super) spec: Option<&'static Spec>,
@@ -207,6 +210,7 @@ impl Command {
         echoes: false,
         needs_chain: false,
         keeps_caching: false,
+        is_setup: false,
         spec: None,
         run: |call| Ok(Action::Reply(call.command.help())),
     };
@@ -312,7 +316,7 @@ impl<'a> Call<'a> {
     pub(super) fn scope(&self) -> Result<Scope, Reply> {
         if self.settings.covers_all_chains {
             Ok(Scope::Cluster)
-        } else if self.lacks_a_shard() {
+        } else if self.unserved_slots() > 0 {
             // Some libraries skip a shard that is down, whose keys would then be missing from sums.
             Err(Reply::error("TRYAGAIN a chain is down, and this command concerns all of them"))
         } else {
@@ -327,14 +331,16 @@ impl<'a> Call<'a> {
         nodes
     }
 
-    /// Returns whether cluster mode is in effect, and a chain with slots has no usable node.
-    pub(super) fn lacks_a_shard(&self) -> bool {
-        let Some(executor) = self.shared.mode.chains() else { return false };
-        executor.slot_ranges().is_some_and(|ranges| {
-            let (mut nodes, unusable) = (executor.node().nodes(), self.unusable_nodes());
-            nodes.retain(|node, _| !unusable.contains(node));
-            ranges.iter().any(|range| nodes.values().all(|chain| *chain != range.2 as usize))
-        })
+    /// Counts the slots whose chain has no usable node. There are none outside cluster mode.
+    pub(super) fn unserved_slots(&self) -> u16 {
+        let Some(executor) = self.shared.mode.chains() else { return 0 };
+        let Some(ranges) = executor.slot_ranges() else { return 0 };
+        let unusable = self.unusable_nodes();
+        let mut nodes = executor.node().nodes();
+        nodes.retain(|node, _| !unusable.contains(node));
+        let is_served = |chain: u32| nodes.values().any(|it| *it == chain as usize);
+        let unserved = ranges.iter().filter(|(.., chain)| !is_served(*chain));
+        unserved.map(|(first, last, _)| last - first + 1).sum()
     }
 
     /// Looks the command up in the table, and checks its arity and the client's rights.

@@ -7,7 +7,7 @@
 //! [run](runs), either whole or split into per-key [`parts`].
 //!
 //! No command is read while [`Limits::operations`](super::Limits::operations) commands are awaiting
-//! their replies.
+//! their replies, or while one is and the node's [budget](super::budget) is crowded.
 //!
 //! A client may send its whole pipeline before it reads any reply. So while a client is not reading
 //! (`stalled`), its commands are still received, up to
@@ -19,6 +19,7 @@
 //! wait in the queue. Each reply is encoded in the RESP version that was in effect for its command.
 
 mod blocking;
+mod deferred;
 mod intake;
 mod mail;
 mod parts;
@@ -32,8 +33,9 @@ mod switch;
 mod timing;
 
 use self::blocking::Blocking;
+use self::deferred::{Deferred, Wait};
 use self::intake::Intake;
-use self::mail::{Deferred, Unconfirmed};
+use self::mail::Unconfirmed;
 use self::parts::Backlog;
 use self::pipeline::{Pipeline, invites_retry};
 use self::rerouting::Refusal;
@@ -345,7 +347,9 @@ impl Connection {
             && !self.needs_login();
         // Keep reading during a blocking command: only a socket read detects a disconnect.
         let is_blocked = self.blocking.is_some() && self.reader.waiting() < BULK;
-        let wants = is_blocked || !self.closing && (!self.full || ahead);
+        // The same holds for a command that waits for its share.
+        let awaits_end = || self.reader.waiting() == 0 && self.is_throttled();
+        let wants = is_blocked || !self.closing && (!self.full || ahead || awaits_end());
         wants && !self.ended && !self.intake.is_waiting
     }
 
@@ -400,7 +404,7 @@ impl Connection {
         let backlog = self.backlog.as_ref().map_or(0, |backlog| backlog.bytes);
         let bytes = self.reader.capacity() + self.out.capacity() + backlog + self.held;
         let bytes = bytes + self.runs.bytes + self.settings.weight() + self.mail();
-        let bytes = bytes + self.client.inbox.bytes();
+        let bytes = bytes + self.client.inbox.bytes() + self.overhead_of_commands();
         let mut bytes =
             bytes + self.timing.weight() + self.deferred.as_ref().map_or(0, |it| it.bytes);
         let (mut large, reply) = (0, self.largest_reply());
@@ -471,7 +475,7 @@ impl Connection {
     pub(super) fn finish(&mut self, finished: Finished) {
         match finished {
             Finished::Reply(slot, reply) => {
-                let reply = self.resume(slot, reply);
+                let Some(reply) = self.resume(slot, reply) else { return };
                 let (weight, protocol) = (reply.heap_bytes(), self.client.protocol());
                 if let Some(slot) = self.slot(slot) {
                     // A `HELLO` that waited for its password check may have changed the protocol.
@@ -604,6 +608,7 @@ impl Connection {
         // may have been queued after it.
         !(exclusive || self.exclusive.is_some() || self.is_listing())
             && self.runs.has_room()
+            && !self.is_throttled()
             && self.backlog.is_none()
             && self.runs.len() < limits.operations
             && self.slots.len() < limits.operations
@@ -700,6 +705,15 @@ impl Connection {
         self.queue(SlotState::Ready(reply), false);
     }
 
+    /// Queues a handler's reply, unless that is a temporary error for a setup command.
+    fn reply_to(&mut self, row: &Command, words: &Words<'_>, reply: Reply) {
+        if row.is_setup && invites_retry(&reply) {
+            self.defer(words, Wait::Pause);
+        } else {
+            self.push(reply);
+        }
+    }
+
     fn queue(&mut self, state: SlotState, writes: bool) -> u64 {
         let is_pushed = matches!(state, SlotState::Ready(Reply::Pushes(_)));
         let (protocol, silent) = (self.client.protocol(), self.settings.is_silent && !is_pushed);
@@ -759,19 +773,20 @@ impl Connection {
                     if let Reply::Pushes(_) = reply {
                         self.confirm_after(slot, start);
                     }
-                    self.push(reply);
+                    self.reply_to(row, words, reply);
                 } else if self.pipeline.sheds() && !is_optional {
-                    self.push(UNAVAILABLE);
+                    self.reply_to(row, words, UNAVAILABLE);
                 } else {
-                    self.defer(words, change, is_optional);
+                    self.defer(words, Wait::Delivery { change, is_optional });
                 }
             }
-            Ok(Action::Reply(reply)) | Err(reply) => self.push(reply),
+            Ok(Action::Reply(reply)) | Err(reply) => self.reply_to(row, words, reply),
             Ok(Action::LastReply(reply)) => {
                 self.push(reply);
                 self.closing = true;
             }
             Ok(Action::Run(item)) => {
+                self.shared.mode.chains().inspect(|it| it.note_command(&item.bytes));
                 let slot = self.queue(SlotState::Executing, item.writes);
                 if !item.writes && !item.holds_up() {
                     self.follow_subscriptions(slot, row, words);

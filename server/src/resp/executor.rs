@@ -9,6 +9,7 @@
 //! A ring accepts these runs of commands too, but each run addresses the register of one key: see
 //! [`ring`](super::ring).
 
+mod admission;
 mod backlogs;
 mod backup;
 mod compat;
@@ -23,6 +24,7 @@ mod sharing;
 mod time_wait;
 mod wake_ups;
 
+pub(super) use admission::Sender;
 pub(super) use backup::Pages;
 pub(super) use compat::Stamps;
 pub(super) use maps::{MOVE_PAUSE, Miss};
@@ -36,6 +38,7 @@ use super::peers::calls::Calls;
 use super::peers::scripts::Scripts;
 use super::peers::updates::{Session, Updates};
 use super::users::User;
+use admission::Admission;
 use chainring_commands::limits::{ENTRY_BYTES, Limits, Memory};
 use chainring_commands::move_state::Route;
 use chainring_commands::shard_map::Hashing;
@@ -50,7 +53,7 @@ use std::iter::{once, repeat_n};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use time_wait::{TimeWait, lacks_time};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 /// A handle for executing batches of commands on a cluster's chains or ring. Only a node can create
@@ -61,8 +64,9 @@ pub struct Executor(Arc<Inner>);
 struct Inner {
     node: Box<dyn Backend>,
     /// For each chain, the input queue of its batching task, which answers or drops each [`Run`] by
-    /// the deadline. The queue stays short because each connection has few requests in flight.
+    /// the deadline. The chain's entry in `admissions` bounds it.
     queues: Vec<mpsc::UnboundedSender<Run>>,
+    admissions: Vec<Admission>,
     events: Arc<Events>,
     scripts: Scripts,
     cursors: Mutex<Cursors>,
@@ -125,6 +129,7 @@ impl Executor {
         }
         Executor(Arc::new(Inner {
             node: Box::new(node),
+            admissions: queues.iter().map(|_| Admission::new()).collect(),
             queues,
             events,
             scripts,
@@ -143,6 +148,11 @@ impl Executor {
 
     pub(crate) fn node(&self) -> &dyn Backend {
         &*self.0.node
+    }
+
+    /// Returns whether `cluster-mode` is in effect.
+    pub(crate) fn is_in_cluster_mode(&self) -> bool {
+        self.slot_ranges().is_some()
     }
 
     pub(super) fn events(&self) -> &Arc<Events> {
@@ -272,37 +282,34 @@ impl Executor {
         Request { chain, bytes, key: key.cloned(), scripts, reads, is_persistent }
     }
 
-    /// Sends a request to its chain, which has to be one that the node has a gateway to.
-    pub(super) fn submit(&self, mut request: Request) -> impl Future<Output = RunResult> + use<> {
-        let (this, reads) = (self.clone(), request.reads);
-        let submit = |executor: &Executor, request: &Request| {
-            let (reply_to, answers) = oneshot::channel();
-            let Request { chain, bytes, key, scripts, reads, is_persistent } = request.clone();
-            // Sending fails at shutdown, or if the chain is removed. The reply channel is then
-            // dropped, which is handled below.
-            let _ = executor.0.queues[chain].send(Run {
-                bytes,
-                key,
-                scripts,
-                reads,
-                is_persistent,
-                reply_to,
-            });
-            answers
-        };
+    /// Sends a request to its chain, which has to be one that the node has a gateway to. The node's
+    /// own requests have no `sender`.
+    pub(super) fn submit(
+        &self,
+        mut request: Request,
+        sender: Option<Sender<'_>>,
+    ) -> impl Future<Output = RunResult> + use<> {
+        let this = self.clone();
+        let reads = request.reads;
         let dropped = if reads.is_some() { Failure::Unavailable } else { Failure::Unknown };
+        let is_lone = sender.is_none_or(|sender| sender.is_lone);
         let is_whole = !request.scripts.iter().any(Scripts::is_missing);
-        let (sent, mut refused_at) = (is_whole.then(|| submit(self, &request)), None);
+        let sent = if is_whole { self.try_send(&request, is_lone) } else { None };
+        let client = sender.filter(|_| sent.is_none()).map(|sender| Arc::clone(sender.client));
+        let mut refused_at = None;
         async move {
             let mut pending = match sent {
                 Some(pending) => pending,
                 None => {
-                    Box::pin(this.find_scripts(&mut request.scripts, request.bytes.len())).await?;
-                    submit(&this, &request)
+                    if !is_whole {
+                        let bytes = request.bytes.len();
+                        Box::pin(this.find_scripts(&mut request.scripts, bytes)).await?;
+                    }
+                    Box::pin(this.send(&request, is_lone, client.as_deref())).await?
                 }
             };
             loop {
-                let answers = pending.await.unwrap_or(Err(dropped))?;
+                let answers = pending.result(&this).await.unwrap_or(Err(dropped))?;
                 if reads.is_none() && this.events().trackers.has_clients() {
                     Box::pin(this.await_invalidations(request.chain)).await;
                 }
@@ -313,7 +320,7 @@ impl Executor {
                 }
                 // Boxing the rarely needed timer keeps the enclosing future small.
                 Box::pin(sleep(time_wait::PAUSE)).await;
-                pending = submit(&this, &request);
+                pending = Box::pin(this.send(&request, is_lone, None)).await?;
             }
         }
     }
@@ -333,7 +340,7 @@ impl Executor {
     ) -> RunResult {
         let send = |options| {
             let stamps = &mut Stamps::default();
-            self.submit(self.request(chain, options, &mut once(item), Vec::new(), stamps))
+            self.submit(self.request(chain, options, &mut once(item), Vec::new(), stamps), None)
         };
         let answers = send(options).await?;
         if Answers::new(&answers).next() != Some(Answer::NeedsWrite) {

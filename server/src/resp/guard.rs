@@ -103,9 +103,6 @@ pub(super) enum CacheLookup {
 const WRONG_PASS: Reply =
     Reply::error("WRONGPASS invalid username-password pair or user is disabled.");
 
-const BUSY: Reply =
-    Reply::error("TRYAGAIN too many logins are waiting, or recent ones from this address failed");
-
 impl Default for Authenticator {
     /// Lets every client do everything.
     fn default() -> Self {
@@ -274,10 +271,11 @@ impl Authenticator {
         Ok(())
     }
 
-    /// Verifies a password against its slow hash, and logs the client in if it is right.
+    /// Verifies a password against its slow hash, and logs the client in if it is right. Closes the
+    /// connection if too many other logins are waiting.
     ///
     /// # Errors
-    /// When the password is wrong, or too many other logins are waiting.
+    /// When the password is wrong.
     pub(super) async fn verify_password(
         &self,
         client: &Client,
@@ -295,7 +293,10 @@ impl Authenticator {
             permit.ok().map(|permit| (backoff, permit))
         };
         let Ok(Some((mut backoff, permit))) = timeout(TIMEOUT, permit).await else {
-            return Err(BUSY);
+            // Libraries do not repeat a login that is refused, but they connect again.
+            debug!(peer = %client.peer, "closing a connection whose login has waited too long");
+            client.kill();
+            return std::future::pending().await;
         };
         // Verification finishes and a failure is counted even if the client disconnects.
         let guard = self.clone();

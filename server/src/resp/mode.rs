@@ -1,6 +1,8 @@
 //! Whether a server stands in front of chains, a ring or a custom `Service`.
 
+use super::backend::Unready;
 use super::executor::Executor;
+use super::service::DynService;
 
 /// What executes a server's commands on keys.
 #[derive(Clone, Debug)]
@@ -50,6 +52,22 @@ impl Mode {
     /// Returns whether each key needs its own request, so that order is kept only for each key.
     pub fn sends_by_key(&self) -> bool {
         matches!(self, Mode::Ring(_) | Mode::Service)
+    }
+
+    /// Returns why the server is not ready, unless it is.
+    pub fn unready(&self, service: &dyn DynService) -> Option<Unready> {
+        let of_node = self.executor().and_then(|executor| executor.node().unready());
+        of_node.or_else(|| service.is_cut_off().then_some(Unready::CutOff))
+    }
+
+    /// Returns the node's commit index, which stands for Redis's replication offset.
+    pub fn offset(&self) -> u64 {
+        self.executor().map_or(0, |executor| executor.node().committed())
+    }
+
+    /// Returns the node's zone.
+    pub fn zone(&self) -> Option<String> {
+        self.executor()?.node().zone()
     }
 
     /// Returns what `INFO` and `HELLO` call the server's mode.

@@ -35,6 +35,8 @@ pub(super) struct Settings {
     pub(super) is_of_sentinel: bool,
     /// Whether commands without keys cover all chains, even in cluster mode.
     pub(super) covers_all_chains: bool,
+    /// Whether the client has sent `READONLY`, as cluster clients do to a replica.
+    pub(super) is_readonly: bool,
     pub(super) subscriptions: Subscriptions,
     pub(super) transaction: Transaction,
     pub(super) tracking: Option<Box<Tracking>>,

@@ -38,6 +38,9 @@ const OVERRUN: Duration = Duration::from_secs(5);
 /// How long a command such as `KEYS` continues after the client has closed its sending half.
 const LISTING: Duration = Duration::from_secs(5);
 
+/// The commands of a client that has gone are executed until their replies have this size.
+const DISCARDED_BYTES: usize = 4 << 20;
+
 /// A connection with its socket, and the times from which its timeouts run.
 struct Socket<'a> {
     connection: Connection,
@@ -57,6 +60,9 @@ struct Socket<'a> {
     taken: Instant,
     /// Whether further input is read and discarded.
     discards_input: bool,
+    /// The bytes of replies that were dropped, once it is known that the client has closed both
+    /// halves of the connection.
+    discarded: Option<usize>,
 }
 
 /// The kinds of timeout on a connection.
@@ -94,6 +100,7 @@ pub(super) async fn serve_socket(
         received: now,
         taken: now,
         discards_input: false,
+        discarded: None,
     };
     let client = here.connection.client();
     let interrupted = Rare::new(async {
@@ -131,18 +138,13 @@ pub(super) async fn serve_socket(
 impl Socket<'_> {
     async fn run(
         &mut self,
-        [account, large]: &[Account; 2],
+        accounts: &[Account; 2],
         limits: &Limits,
         stopped: watch::Receiver<()>,
     ) -> io::Result<()> {
         let (client, shared) = (self.connection.client(), self.connection.shared());
         // Created once, to avoid registering a new waiter in each iteration.
         let mut stopped = Rare::new(signal(stopped));
-        let note = |connection: &Connection, encryption: &Encryption| {
-            let (bytes, large_bytes) = connection.weight();
-            account.note(bytes + encryption.weight());
-            large.note(large_bytes);
-        };
         // Time spent working since this task last yielded.
         let mut worked = Duration::ZERO;
         loop {
@@ -160,7 +162,11 @@ impl Socket<'_> {
             }
             connection.advance(began.into_std());
             worked += began.elapsed();
-            let has_tls_output = self.encryption.wants_write();
+            if self.discard_output(&shared)? {
+                continue;
+            }
+            let connection = &mut self.connection;
+            let has_tls_output = self.encryption.wants_write() && self.discarded.is_none();
             if connection.out.is_empty() && connection.is_finished() && !has_tls_output {
                 if connection.is_sent_away {
                     self.await_next_command().await;
@@ -171,21 +177,22 @@ impl Socket<'_> {
             if is_login_pending != self.login_pending_since.is_some() {
                 self.login_pending_since = is_login_pending.then(Instant::now);
                 shared.clients.note(&client, is_login_pending);
-                account.set_needs_login(is_login_pending);
+                accounts[0].set_needs_login(is_login_pending);
             }
-            note(connection, &self.encryption);
+            self.note_memory(accounts);
+            let connection = &self.connection;
             let reads = connection.wants_input() || connection.looks_ahead() || self.discards_input;
             let waits = !connection.running.is_empty();
             // Fast path: the socket usually accepts all output at once, and no work remains.
-            if self.written < connection.out.len()
-                && let Some(bytes) =
-                    self.encryption.try_write(&self.output, &connection.out[self.written..])?
+            let unwritten = &connection.out[self.written..];
+            if !unwritten.is_empty()
+                && let Some(result) = self.encryption.try_write(&self.output, unwritten).transpose()
             {
-                self.wrote(bytes, &shared);
+                self.on_write(result, &shared)?;
                 if !self.connection.is_at_rest() {
                     continue;
                 }
-                note(&self.connection, &self.encryption);
+                self.note_memory(accounts);
             }
             let writes = self.written < self.connection.out.len();
             let (stoppable, paused) = (!self.connection.closing, self.connection.paused);
@@ -202,11 +209,7 @@ impl Socket<'_> {
                     None => connection.closing = true,
                 },
                 result = self.encryption.write(&mut self.output, &connection.out[self.written..]),
-                    if writes || has_tls_output =>
-                {
-                    let bytes = result?;
-                    self.wrote(bytes, &shared);
-                }
+                    if writes || has_tls_output => self.on_write(result, &shared)?,
                 Some(finished) = connection.running.next(), if waits => connection.finish(finished),
                 () = poll_fn(|cx| client.inbox.poll(cx)) => {}
                 // Wait for readiness first, so that an idle connection needs no buffer. This is the
@@ -216,9 +219,9 @@ impl Socket<'_> {
                     let bytes = self.read(&shared)?;
                     shared.bytes_in.fetch_add(bytes as u64, Ordering::Relaxed);
                 }
-                // Stop working for a disconnected client, even if no read or write is pending.
-                () = gone(&self.input), if !reads => {
-                    return Err(io::ErrorKind::ConnectionReset.into());
+                // Notice a disconnected client, even if no read or write is pending.
+                error = gone(input), if !reads && self.discarded.is_none() => {
+                    self.on_write(Err(error), &shared)?;
                 }
                 () = std::future::ready(()), if paused => {}
                 due = sleep_until_due(due), if due.is_some() => {
@@ -240,10 +243,44 @@ impl Socket<'_> {
         let _ = tokio::time::timeout(LINGER, input.peek(&mut [0])).await;
     }
 
-    /// Records that the socket has accepted `bytes` of output.
-    fn wrote(&mut self, bytes: usize, shared: &Shared) {
+    /// Charges the connection's memory to its accounts.
+    fn note_memory(&self, [ordinary, large]: &[Account; 2]) {
+        let (bytes, large_bytes) = self.connection.weight();
+        ordinary.note(bytes + self.encryption.weight());
+        ordinary.note_commands(self.connection.weight_of_commands());
+        large.note(large_bytes);
+    }
+
+    /// Handles the result of a write. A broken pipe shows that the client closed the connection in
+    /// order after its last command, so its commands still run. A reset drops the unsent ones.
+    fn on_write(&mut self, result: io::Result<usize>, shared: &Shared) -> io::Result<()> {
+        match result {
+            Ok(bytes) => {
+                shared.bytes_out.fetch_add(bytes as u64, Ordering::Relaxed);
+                self.wrote(bytes);
+            }
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => self.discarded = Some(0),
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Drops the replies to a client that has gone, and returns whether there were any. Gives its
+    /// remaining commands up if the node is overloaded, or if they mostly read.
+    fn discard_output(&mut self, shared: &Shared) -> io::Result<bool> {
+        let Some(discarded) = &mut self.discarded else { return Ok(false) };
+        let bytes = self.connection.out.len() - self.written;
+        *discarded += bytes;
+        if *discarded > DISCARDED_BYTES || shared.budget.is_crowded() {
+            return Err(io::ErrorKind::BrokenPipe.into());
+        }
+        self.wrote(bytes);
+        Ok(bytes > 0)
+    }
+
+    /// Records that `bytes` of output are done with.
+    fn wrote(&mut self, bytes: usize) {
         self.written += bytes;
-        shared.bytes_out.fetch_add(bytes as u64, Ordering::Relaxed);
         self.connection.stalled = false;
         if self.written < self.connection.out.len() {
             self.taken = Instant::now();
@@ -261,7 +298,7 @@ impl Socket<'_> {
             dropped.reserve(4096);
             &mut dropped
         } else {
-            if !shared.budget.is_tight() {
+            if !shared.budget.is_tight() && !shared.budget.is_crowded() {
                 self.connection.reader.borrow_spare();
             }
             self.connection.reader.space()
@@ -279,7 +316,9 @@ impl Socket<'_> {
             Ok(bytes) => bytes,
         };
         if bytes == 0 {
-            (self.connection.ended, self.discards_input) = (true, false);
+            self.connection.ended = true;
+            self.connection.client().has_ended.store(true, Ordering::Relaxed);
+            self.discards_input = false;
         }
         self.received = Instant::now();
         Ok(bytes)
@@ -415,11 +454,12 @@ async fn signal(mut stopped: watch::Receiver<()>) -> Option<watch::Receiver<()>>
     Some(stopped)
 }
 
-/// Waits until the client has disconnected.
-async fn gone(input: &ReadHalf<'_>) {
+/// Waits until the client has disconnected, and returns how.
+async fn gone(input: &TcpStream) -> io::Error {
     // Boxed, since each iteration of the socket loop creates this future and few poll it. An error
     // also means that the client has disconnected.
     let _ = Box::pin(input.ready(Interest::ERROR)).await;
+    input.take_error().ok().flatten().unwrap_or(io::ErrorKind::ConnectionReset.into())
 }
 
 /// Sleeps until the timeout, or forever if there is none.

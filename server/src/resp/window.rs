@@ -1,8 +1,8 @@
-//! Back-pressure for large values: bounds the bytes in flight in the cluster.
+//! Back-pressure that bounds the bytes in flight in the cluster.
 //!
 //! An operation's deadline runs from when it is sent. Sixty values of 1 MiB that are sent at once
 //! wait for each other inside the cluster, miss their deadlines, and hold up everything else. So
-//! large operations wait here instead, first come, first served, and small ones bypass the queue.
+//! operations wait here instead, first come, first served.
 //!
 //! The window grows while operations complete within a small fraction of the deadline, and shrinks
 //! otherwise. Waiting has no time limit as long as operations succeed. When an operation misses its
@@ -26,7 +26,7 @@ const MIN_WIDTH: u32 = 1 << 10;
 /// An operation grows the window if it completes in less than `deadline / QUICK`.
 const QUICK: u32 = 16;
 
-/// An adaptive limit on the total size of the large operations in flight.
+/// An adaptive limit on the total size of the operations in flight.
 #[derive(Debug)]
 pub(crate) struct Window {
     /// Held by the first waiter, so that its permits are computed from the current width.
@@ -72,12 +72,28 @@ impl Window {
         if self.has_stalled(asked) {
             return None;
         }
-        let kibibytes = u32::try_from(bytes.div_ceil(1024)).unwrap_or(MAX_WIDTH).min(MAX_WIDTH);
-        let permits = (kibibytes * MAX_WIDTH / self.state().width).clamp(1, MAX_WIDTH);
+        let (kibibytes, permits) = self.price(bytes);
         // The semaphore is never closed.
         let permit = Arc::clone(&self.permits).acquire_many_owned(permits).await.ok()?;
-        let (window, since) = (Arc::clone(self), Instant::now());
-        (!self.has_stalled(asked)).then_some(Share { window, kibibytes, since, _permit: permit })
+        (!self.has_stalled(asked)).then(|| self.share(kibibytes, permit))
+    }
+
+    /// Enters if `bytes` fit in the window now, and nobody waits.
+    pub(crate) fn try_enter(self: &Arc<Self>, bytes: usize) -> Option<Share> {
+        let _first = self.first.try_lock().ok()?;
+        let (kibibytes, permits) = self.price(bytes);
+        let permit = Arc::clone(&self.permits).try_acquire_many_owned(permits).ok()?;
+        Some(self.share(kibibytes, permit))
+    }
+
+    /// Returns an operation's size in KiB, and the permits that it needs at the current width.
+    fn price(&self, bytes: usize) -> (u32, u32) {
+        let kibibytes = u32::try_from(bytes.div_ceil(1024)).unwrap_or(MAX_WIDTH).min(MAX_WIDTH);
+        (kibibytes, (kibibytes * MAX_WIDTH / self.state().width).clamp(1, MAX_WIDTH))
+    }
+
+    fn share(self: &Arc<Self>, kibibytes: u32, permit: OwnedSemaphorePermit) -> Share {
+        Share { window: Arc::clone(self), kibibytes, since: Instant::now(), _permit: permit }
     }
 
     /// Returns whether the cluster was found stalled after `since`.

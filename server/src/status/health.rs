@@ -45,4 +45,11 @@ pub struct NodeHealth {
     pub sync_median_us: Option<u64>,
     /// The members of its chain whose disk or links are far worse than the others'.
     pub slow_members: BTreeSet<u32>,
+    /// The progress of a move of keys, if it is the head of their chain.
+    pub moving: Option<String>,
+    /// Its zone, if it has one.
+    pub zone: Option<String>,
+    /// The other nodes that it knows to have been told to leave, or to have been force-removed from
+    /// a ring.
+    pub taken_out: BTreeSet<u32>,
 }

@@ -44,7 +44,7 @@ impl Known {
         let tuning = Tuning::parse(text).map_err(|error| file::explain(&error, file))?;
         let mut members = Members::of(&cluster, &tuning);
         let keys = cluster.keys(base_of(file)).unwrap_or_default();
-        let (answer, answers) = mpsc::channel();
+        let (answer, answers) = mpsc::sync_channel(cluster.nodes.len());
         for node in cluster.nodes.iter().filter(|_| !keys.is_empty()) {
             let (id, udp) = (node.id, tuning.addresses(node).udp);
             let (requester, answer) = (Requester::new(keys.clone()), answer.clone());

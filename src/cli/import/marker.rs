@@ -8,7 +8,7 @@ use crate::cli::common::pages::{self, PATIENCE};
 use crate::cli::common::way::{self, explain_read as explain};
 use chainring::config::Cluster;
 use redis::Value;
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -32,7 +32,7 @@ pub struct Marker {
 }
 
 /// A marker that a thread keeps alive.
-pub struct Marked(Marker, Sender<()>, JoinHandle<()>);
+pub struct Marked(Marker, SyncSender<()>, JoinHandle<()>);
 
 impl Marker {
     pub fn of(cluster: &Cluster, manifest: &Manifest) -> Self {
@@ -60,7 +60,7 @@ impl Marker {
         if !self.renew()? {
             return Err(RUNNING.to_string());
         }
-        let ((stop, stopped), marker) = (channel(), self.clone());
+        let ((stop, stopped), marker) = (sync_channel(1), self.clone());
         let thread = thread::spawn(move || {
             let interval = Duration::from_secs(LEASE / 10);
             while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {

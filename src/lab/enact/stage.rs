@@ -12,7 +12,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
 /// Timeout for a node's start.
@@ -221,7 +221,7 @@ impl Stage {
 
 /// Accepts control connections, and yields each with its node's number.
 fn arrivals(listener: UnixListener) -> Receiver<(u32, UnixStream)> {
-    let (tell, arriving) = channel();
+    let (tell, arriving) = sync_channel(16);
     std::thread::spawn(move || {
         for stream in listener.incoming().map_while(Result::ok) {
             let mut node = String::new();

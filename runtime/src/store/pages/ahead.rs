@@ -4,7 +4,7 @@
 //! whereas in the order of the file one operation reads dozens.
 
 use std::fs::File;
-use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -34,7 +34,7 @@ pub(super) fn during<T>(
         return verify();
     }
     thread::scope(|scope| {
-        let (_running, running) = channel::<()>();
+        let (_running, running) = sync_channel::<()>(0);
         // Verification does not depend on this thread.
         let _ = thread::Builder::new().spawn_scoped(scope, move || {
             let (mut groups, mut logged) = (used_groups(file, meta).into_iter(), Instant::now());

@@ -43,6 +43,7 @@ impl Node {
         };
         let endpoint = Endpoint::bind(address, config).unwrap();
         book.insert(id.into(), endpoint.address());
+        #[expect(clippy::disallowed_methods, reason = "the test sends few messages")]
         let (deliver, inbox) = mpsc::channel();
         let routes = Routes::new().listener(id.into(), move |_, _, msg| _ = deliver.send(msg));
         let (transport, mut receiver) = endpoint.attach(book.clone(), Arc::new(routes));

@@ -9,6 +9,7 @@ mod spans;
 
 pub(crate) use monitor::Snapshot;
 
+use crate::internal::DATA_DIFFERS;
 use crate::node::chain::ChainProtocol;
 use crate::node::observe::suspicions::SuspicionLog;
 use crate::node::observe::{ActorStatus, Observe};
@@ -171,7 +172,7 @@ impl Status {
         if has_diverged && !self.is_resyncing {
             self.resyncs += 1;
             error!(
-                "this node's data differs from that of the other members: it leaves the chain, and \
+                "this node's {DATA_DIFFERS} the other members: it leaves the chain, and \
                  does a full resync"
             );
         }

@@ -6,6 +6,8 @@ mod digests;
 mod handover;
 mod import;
 mod leave;
+mod lineage;
+mod ready;
 mod reform;
 mod snapshot;
 mod status;
@@ -15,7 +17,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::operate::{AuditLink, Context, Harm, Operate};
 use crate::node::protocol::Role;
 use crate::node::shaper::Heartbeats;
-use crate::resp::{Executor, Lines, MembershipRequest};
+use crate::resp::{Executor, Lines, MembershipRequest, Unready};
 use crate::status::NodeHealth;
 use chainring_model::chain::{Msg, View};
 use stateright::actor::Id;
@@ -35,6 +37,14 @@ impl Operate for ChainProtocol {
 
     fn executor(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Executor> {
         Some(backend::start(node, tasks))
+    }
+
+    fn unready(node: &Context<Self>) -> Option<Unready> {
+        ready::unready(node)
+    }
+
+    fn is_leaving(node: &Context<Self>) -> bool {
+        node.registry.with_role(Role::Replica).any(|it| it.status().is_leaving)
     }
 
     fn gone(node: &Context<Self>) -> BTreeSet<Id> {

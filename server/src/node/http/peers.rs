@@ -36,7 +36,7 @@ const SHORTEST_WINDOW: Duration = Duration::from_secs(1);
 const LONGEST_WINDOW: Duration = Duration::from_secs(5);
 
 /// The `INFO` fields that the status page shows. None contains stored keys or values.
-const SHOWN: [&str; 24] = [
+const SHOWN: [&str; 26] = [
     "chain",
     "chain_role",
     "chainring_version",
@@ -50,6 +50,7 @@ const SHOWN: [&str; 24] = [
     "lease",
     "member",
     "members",
+    "move",
     "next_members",
     "problems",
     "ranges_to_fetch",
@@ -61,6 +62,7 @@ const SHOWN: [&str; 24] = [
     "tombstones",
     "uptime_in_seconds",
     "warnings",
+    "zone",
 ];
 
 /// The queue of statistics requests and responses from other nodes, each with its sender's number.

@@ -1,10 +1,11 @@
-//! `/health/ready`: whether this node is a full member, and can commit a write.
+//! `/health/ready`: whether this node is [ready](Unready), which a probe then confirms.
 //!
-//! In a chain, the check commits a no-op log entry. A ring has no such operation. Its writes need a
-//! majority of the key's replicas, so the check requires a majority of the members to respond.
+//! In a chain, the probe commits a no-op log entry. A ring has no such operation. Its writes need a
+//! majority of the key's replicas, so the probe requires a majority of the members to respond.
 
 use super::peers::{Peer, Peers};
 use super::source::{Fields, Source};
+use crate::resp::Unready;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
@@ -33,38 +34,29 @@ impl Readiness {
         if let Some((_, checked)) = last.filter(|(at, _)| at.elapsed() < CACHE_TIME) {
             return checked;
         }
-        let fields = source.node.fields();
-        let config = source.node.config();
-        let checked = match source.server.chains() {
-            Some(chains) => {
-                let commit = timeout(TIMEOUT, chains.commit_nothing(config.chain as usize - 1));
-                // A long command delays all nodes alike, so clients gain nothing by leaving.
-                let is_busy = || field(&fields, "ready") == "yes" && source.node.is_busy();
-                check_chain(&fields, async { commit.await.unwrap_or_else(|_| is_busy()) }).await
-            }
-            None => check_ring(&fields, config.id, peers).await,
-        };
+        let mut unready = source.node.unready_before_probe();
+        if unready.is_none() {
+            unready = probe(source, peers).await;
+            source.node.note_probe(unready);
+        }
+        let checked = unready.map_or(Ok(()), |unready| Err(unready.why()));
         *last = Some((Instant::now(), checked));
         checked
     }
 }
 
-async fn check_chain(fields: &Fields, commit: impl Future<Output = bool>) -> Checked {
-    match field(fields, "chain_role") {
-        "learner" => Err("the node is still copying the data of its chain"),
-        "not a member" => Err("the node is not a member of its chain"),
-        _ if commit.await => Ok(()),
-        _ => Err("its chain did not commit an entry in time"),
-    }
+async fn probe(source: &Source, peers: &Peers) -> Option<Unready> {
+    let config = source.node.config();
+    let Some(chains) = source.server.chains() else {
+        let has_majority = has_majority(&source.node.fields(), config.id, peers).await;
+        return (!has_majority).then_some(Unready::WithoutMajority);
+    };
+    let commit = timeout(TIMEOUT, chains.commit_nothing(config.chain as usize - 1));
+    // A long command delays all nodes alike, so clients gain nothing by leaving.
+    (!commit.await.unwrap_or_else(|_| source.node.is_busy())).then_some(Unready::Stalled)
 }
 
-async fn check_ring(fields: &Fields, own: u32, peers: &Peers) -> Checked {
-    if field(fields, "member") != "yes" {
-        return Err("the node is not a member of the ring");
-    }
-    if field(fields, "ranges_to_fetch") != "0" {
-        return Err("the node is still fetching its token ranges");
-    }
+async fn has_majority(fields: &Fields, own: u32, peers: &Peers) -> bool {
     let members: Vec<_> = field(fields, "members").split(' ').map(str::parse::<u32>).collect();
     let is_majority = |others: &BTreeMap<u32, Peer>| {
         let answers = |id: &&u32| {
@@ -72,10 +64,7 @@ async fn check_ring(fields: &Fields, own: u32, peers: &Peers) -> Checked {
         };
         members.iter().flatten().filter(answers).count() > members.len() / 2
     };
-    match peers.ask(TIMEOUT, is_majority).await {
-        true => Ok(()),
-        false => Err("no majority of the ring's members answered in time"),
-    }
+    peers.ask(TIMEOUT, is_majority).await
 }
 
 fn field<'a>(fields: &'a Fields, name: &str) -> &'a str {

@@ -3,7 +3,7 @@
 use crate::config::NodeConfig;
 use crate::node::observe::SeenView;
 use crate::node::operate::{Context, Operate};
-use crate::resp::{Histogram, ServerMetrics};
+use crate::resp::{Histogram, ServerMetrics, Unready};
 use chainring_commands::internal::cold;
 use chainring_runtime::driver::Outbox;
 use std::collections::BTreeMap;
@@ -30,6 +30,10 @@ pub(super) trait NodeInfo: Send + Sync {
     fn views(&self) -> Vec<SeenView>;
     /// Returns whether a replica of this node's chain is busy with long work.
     fn is_busy(&self) -> bool;
+    /// See [`Context::unready_before_probe`].
+    fn unready_before_probe(&self) -> Option<Unready>;
+    /// See [`Context::note_probe`].
+    fn note_probe(&self, unready: Option<Unready>);
     /// See [`Operate::owners`].
     fn owners(&self, positions: u64) -> Vec<u32>;
     /// Sends `bytes` with the topic `tag` to each node in `others`. Delivery is not guaranteed.
@@ -74,6 +78,14 @@ impl<P: Operate> NodeInfo for Context<P> {
         let replicas: Vec<_> =
             self.with_roster(|it| it.nodes_of(self.node.chain).map(NodeConfig::replica).collect());
         self.activity.grace(&|id| replicas.contains(&id)).is_some()
+    }
+
+    fn unready_before_probe(&self) -> Option<Unready> {
+        Context::unready_before_probe(self)
+    }
+
+    fn note_probe(&self, unready: Option<Unready>) {
+        Context::note_probe(self, unready);
     }
 
     fn owners(&self, positions: u64) -> Vec<u32> {

@@ -1,7 +1,7 @@
 //! The state that a running node's tasks share, and its sections of `INFO`.
 
 use super::contact::Reach;
-use super::{Access, Clocks, Operate, SlowMembers};
+use super::{Access, Clocks, Notices, Operate, SlowMembers};
 use crate::config::{Cluster, NodeConfig};
 use crate::node::activity::Activity;
 use crate::node::inputs::InputSource;
@@ -10,7 +10,7 @@ use crate::node::members::Membership;
 use crate::node::observe::{ActorStatus, Roster, StatusRegistry};
 use crate::node::protocol::Role;
 use crate::node::session::client::GatewayClient;
-use crate::resp::Lines;
+use crate::resp::{Lines, Unready};
 use crate::status::MeasuredLink;
 use crate::tell;
 use chainring_commands::limits::Limits;
@@ -23,6 +23,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Instant;
 
 /// The shared state of a running node.
 pub(crate) struct Context<P: Operate> {
@@ -49,8 +50,16 @@ pub(crate) struct Context<P: Operate> {
     pub full: Mutex<Vec<BTreeSet<u32>>>,
     /// The problems and the warnings about moves of keys, and about what chains have in common.
     pub of_chains: Mutex<[Vec<String>; 2]>,
+    /// The progress of a move of keys out of this node's chain.
+    pub moving: Mutex<Option<String>>,
     /// Whether this node and the other chains are in contact with their coordinators.
     pub reach: Mutex<Reach>,
+    /// What the last health probe has found and when, if it failed.
+    pub failed_probe: Mutex<Option<(Unready, Instant)>>,
+    /// What this node's tasks tell the other nodes.
+    pub announced: Mutex<Notices>,
+    /// The other nodes that an operator has taken out of their chain or ring.
+    pub taken_out: Mutex<BTreeSet<u32>>,
     /// The members that slow this node's chain.
     pub slow: Mutex<SlowMembers>,
     /// The time that the nodes have agreed on. See [`Context::now`].
@@ -64,10 +73,13 @@ impl<P: Operate> Context<P> {
     pub fn sections(&self) -> Vec<(String, Lines)> {
         let line = |name: &str, value: String| (name.to_string(), value);
         let under_way: usize = self.clients.iter().map(GatewayClient::under_way).sum();
+        let is_in_contact = self.reach().minority.is_none();
         let mut chainring = vec![
             line("protocol", P::NAME.to_string()),
             line("node", self.node.id.to_string()),
-            line("ready", yes_or_no(self.reach().minority.is_none()).to_string()),
+            line("zone", self.members.zone(self.node.id).unwrap_or_default()),
+            line("ready", yes_or_no(self.unready().is_none()).to_string()),
+            line("in_contact", yes_or_no(is_in_contact).to_string()),
             line("operations_under_way", under_way.to_string()),
             line("long_step_ms", self.activity.step.age(BootClock.now()).as_millis().to_string()),
             line("log_lines_lost", tell::lost().to_string()),
@@ -92,6 +104,7 @@ impl<P: Operate> Context<P> {
         let said = |sentences: &[String]| sentences.join("; ").replace(['\r', '\n'], " ");
         chainring.push(line("problems", said(&health.problems)));
         chainring.push(line("warnings", said(&health.warnings)));
+        chainring.push(line("move", said(health.moving.as_slice())));
         let slow: Vec<_> = health.slow_members.iter().map(u32::to_string).collect();
         let sync = health.sync_median_us.map(|micros| micros.to_string()).unwrap_or_default();
         chainring.extend([line("slow_members", slow.join(" ")), line("sync_median_us", sync)]);

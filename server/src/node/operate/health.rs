@@ -24,6 +24,9 @@ impl<P: Operate> Context<P> {
             is_busy: self.activity.grace(&|id| id == self.node.replica()).is_some(),
             heard_actors: self.answering().into_iter().flatten().map(number).collect(),
             links: self.measured_links(),
+            zone: self.members.zone(self.node.id),
+            moving: lock(&self.moving).clone(),
+            taken_out: lock(&self.taken_out).clone(),
             ..NodeHealth::default()
         };
         self.access.report(&mut health);
@@ -35,6 +38,7 @@ impl<P: Operate> Context<P> {
         lock(&self.slow).report(self.node.id, &mut health);
         let tuning = &self.members.tuning;
         health.warnings.extend(tuning.limits.and_then(|limits| limits.warning(tuning.busy())));
+        health.warnings.extend(self.members.memory_warning.clone());
         let [problems, warnings] = lock(&self.of_chains).clone();
         health.problems.extend(problems);
         health.warnings.extend(warnings);

@@ -8,7 +8,7 @@ use crate::status::{DifferenceStatus, LinkStatus};
 use chainring_commands::internal::cold;
 use chainring_model::coordinator::View as _;
 use chainring_runtime::codec;
-use chainring_runtime::transport::{LONGEST_GREETING, Transport, Trouble, Troubled};
+use chainring_runtime::transport::{Transport, Trouble, Troubled};
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -25,16 +25,10 @@ const CHECKS_BEFORE_WARNING: u32 = 2;
 /// Maximum number of characters shown of a peer's setting.
 const LONGEST_VALUE: usize = 64;
 
-/// Encodes the handshake greeting that a node sends its peers: as many of its settings as fit.
+/// Encodes the handshake greeting that a node sends its peers.
 pub(crate) fn greeting(settings: &Settings) -> Vec<u8> {
-    let mut settings = settings.clone();
-    loop {
-        // Encoding a map of short strings cannot fail.
-        let bytes = codec::encode(&settings).unwrap_or_default();
-        if bytes.len() <= LONGEST_GREETING || settings.pop_last().is_none() {
-            return bytes;
-        }
-    }
+    // Encoding a map of short strings cannot fail.
+    codec::encode(settings).unwrap_or_default()
 }
 
 /// Returns the settings in a peer's greeting that differ from `here`. Ignores unknown settings and
@@ -91,7 +85,9 @@ fn remedy(of: Trouble) -> &'static str {
              `udp-listen`"
         }
         Trouble::Forbidden => "a firewall on this machine blocks them: allow UDP to that address",
-        Trouble::TooLong => "lower `mtu` in the cluster file",
+        Trouble::TooLong => {
+            "the path's MTU has shrunk: lower `mtu` in the cluster file if this lasts"
+        }
         Trouble::NotTaken => {
             "the send buffers are probably full: check this machine's load and its network device"
         }
@@ -128,7 +124,8 @@ impl<P: Operate> Context<P> {
     /// Returns the settings whose values differ between this node and a peer.
     pub fn differences(&self) -> Vec<DifferenceStatus> {
         let greetings = self.transport.get().map(Transport::greetings).unwrap_or_default();
-        let here = self.settings();
+        let mut here = self.settings();
+        here.extend(self.with_roster(|cluster| cluster.announced_settings(self.hashing)));
         let reported = greetings
             .iter()
             .filter_map(|(at, greeting)| Some(differences(self.node_at(*at)?, &here, greeting)));
@@ -270,8 +267,6 @@ mod tests {
             ["the cluster file of node 3 has min-copies = 1\\n[31m, but this node's has 2"]
         );
         assert_eq!(differences(3, &here, b"no greeting"), []);
-        let huge: Settings = (0..100).map(|n| (format!("{n:050}"), "x".into())).collect();
-        assert!((500..=LONGEST_GREETING).contains(&greeting(&huge).len()));
     }
 
     /// A member missing from the cluster file may be removed and rejoin repeatedly, since this node

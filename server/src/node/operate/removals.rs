@@ -19,7 +19,7 @@ impl<P: Operate> Context<P> {
 
     /// Returns the replicas and coordinators of this node and of the peers that answer its
     /// handshakes. Returns `None` in an unencrypted cluster, which has no handshakes.
-    pub(super) fn answering(&self) -> Option<BTreeSet<Id>> {
+    pub fn answering(&self) -> Option<BTreeSet<Id>> {
         let silent = self.transport.get()?.silent();
         let answers = |node: &&NodeConfig| {
             node.id == self.node.id || node.udp != UNRESOLVED && !silent.contains(&node.udp)

@@ -1,5 +1,7 @@
 //! Derives the published status of a ring's actors from their steps.
 
+mod absence;
+mod catch_up;
 mod deadlines;
 mod log;
 mod repairs;
@@ -15,6 +17,8 @@ use crate::node::observe::suspicions::SuspicionLog;
 use crate::node::observe::{ActorStatus, Observe};
 use crate::node::protocol::Protocol;
 use crate::node::ring::{RingProtocol, accepts};
+use absence::Absence;
+use catch_up::CatchUp;
 use chainring_model::coordinator;
 use chainring_model::encoding::Route;
 use chainring_model::extension::Packet::Released;
@@ -25,6 +29,7 @@ use deadlines::Deadlines;
 use rewrites::Rewrites;
 use stateright::actor::{Command, Id};
 use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
 
 /// A step of any ring actor.
 type StepOf<'a> = Step<'a, <RingProtocol as Protocol>::Actor>;
@@ -36,6 +41,13 @@ pub(crate) struct Status {
     pub left: u64,
     /// The replica's anti-entropy results.
     pub repairs: Repairs,
+    /// The evidence that the replica has its keys, and what voids it.
+    pub catch_up: CatchUp,
+    pub absence: Arc<Mutex<Absence>>,
+    /// Whether the replica was told to leave.
+    pub is_leaving: bool,
+    /// The replicas that the replica's views have force-removed, until they are taken from here.
+    pub given_up: BTreeSet<Id>,
     /// Number of the replica's tombstones at the last count.
     pub tombstones: usize,
     /// The keys that the replica wants rewritten with their current values, as a repair.
@@ -128,10 +140,16 @@ impl Observe for RingProtocol {
                 // twice per second.
                 let is_due = matches!(step.event, Event::Timeout { .. });
                 let tombstones = is_due.then(|| notes.tombstones.advance(&node.store)).flatten();
+                let is_start = matches!(step.event, Event::Start { .. });
                 actor.update(|status| {
                     status.left = node.transfers.len() as u64;
                     status.tombstones = tombstones.unwrap_or(status.tombstones);
                     notes.round.observe(step, node, &mut status.repairs);
+                    status.catch_up.observe(step, &node.view, &node.walk);
+                    status.given_up.extend(&node.view.lost);
+                    if is_start || matches!(msg, Some(Released(Msg::Belong(_)))) {
+                        status.is_leaving = !node.is_wanted();
+                    }
                     for command in step.out {
                         if let Command::Send(_, Released(msg)) = command
                             && let Some(Message::Rewrite { key, .. }) =

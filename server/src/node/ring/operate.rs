@@ -2,6 +2,7 @@
 
 mod backend;
 mod batches;
+mod catch_up;
 mod groups;
 mod hedge;
 mod keyless;
@@ -16,8 +17,8 @@ use crate::node::observe::ActorStatus;
 use crate::node::operate::{Context, Harm, Operate};
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
-use crate::resp::{Executor, Lines, MembershipRequest};
-use crate::status::me;
+use crate::resp::{Executor, Lines, MembershipRequest, Unready};
+use crate::status::{NodeHealth, me};
 use chainring_model::coordinator;
 use chainring_model::extension::Extension;
 use chainring_model::extension::Packet::{self, Released};
@@ -41,6 +42,36 @@ impl Operate for RingProtocol {
 
     fn executor(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Executor> {
         Some(backend::start(node, tasks))
+    }
+
+    fn unready(node: &Context<Self>) -> Option<Unready> {
+        let replica = node.registry.with_role(Role::Replica).next()?;
+        let members = replica.with_view(|view| view.members()).unwrap_or_default();
+        if !members.contains(&replica.config.id) {
+            return Some(Unready::OutsideRing);
+        } else if replica.status().left > 0 {
+            return Some(Unready::Fetching);
+        }
+        let answering = node.answering()?;
+        let holders = replica.with_view(|view| view.old.members())?;
+        (!is_majority(&Vec::from_iter(holders), |id| answering.contains(&id)))
+            .then_some(Unready::WithoutMajority)
+    }
+
+    fn is_leaving(node: &Context<Self>) -> bool {
+        node.registry.with_role(Role::Replica).any(|it| it.status().is_leaving)
+    }
+
+    fn take_given_up(node: &Context<Self>) -> BTreeSet<Id> {
+        let mut given_up = BTreeSet::new();
+        for replica in node.registry.with_role(Role::Replica) {
+            replica.update(|status| given_up.append(&mut status.given_up));
+        }
+        given_up
+    }
+
+    fn health(node: &Context<Self>, health: &mut NodeHealth) {
+        health.problems.extend(catch_up::problem(node));
     }
 
     fn gone(node: &Context<Self>) -> BTreeSet<Id> {
@@ -121,7 +152,8 @@ impl Operate for RingProtocol {
     }
 
     async fn run_background(node: Arc<Context<Self>>) {
-        tokio::join!(rewrites::run_background(Arc::clone(&node)), removed::report(&node));
+        let rewrites = rewrites::run_background(Arc::clone(&node));
+        tokio::join!(rewrites, removed::report(&node), catch_up::run(&node));
     }
 }
 

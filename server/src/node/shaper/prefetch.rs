@@ -3,6 +3,8 @@
 //! Asking whether a row is in memory costs system calls. So a node asks only while its store is
 //! *cold*: after its loop has waited for several pages, and for as long as rows keep missing.
 
+#![expect(clippy::disallowed_methods, reason = "`CAPACITY` bounds the requests in all queues")]
+
 use crate::mutex::lock;
 use crate::node::activity::Activity;
 use crate::node::protocol::{Needs, Protocol, StoreOf, Traffic};

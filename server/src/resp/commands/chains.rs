@@ -36,7 +36,9 @@ pub(super) const CHAINS: Command = Command {
                 map: (*executor.map()).clone(),
             };
             // Serializing numbers, strings and lists cannot fail.
-            Reply::text(serde_json::to_string(&status).unwrap_or_default())
+            let mut reply = serde_json::to_value(status).unwrap_or_default();
+            reply["checked_commands"] = executor.checked_commands().into();
+            Reply::text(reply.to_string())
         })
     },
     ..ROW

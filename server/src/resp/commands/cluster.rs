@@ -3,23 +3,25 @@
 //! Such a library asks which node owns each of the 16,384 hash slots, sends each command to the
 //! owner of its key's slot, and asks another node when the owner dies. Here every node serves every
 //! key, so no node ever replies `MOVED` or `ASK`, and a client with an old map is only slower.
-//! Failed nodes are omitted, which moves clients to a live node. All members report the same
-//! masters, because libraries that ask several nodes follow the majority. (A non-member also lists
-//! itself. A node that cannot reach a majority lists only the other nodes.)
+//! Failed nodes are omitted, which moves clients to a live node. A node that is
+//! [not ready](Unready) is a master only if no other node of its shard is. All members report the
+//! same masters, because libraries that ask several nodes follow the majority. (A node that cannot
+//! reach a majority lists only the other nodes.)
 //!
-//! **By default there is one shard**, whose master is the live node with the lowest address.
+//! **By default there is one shard**, whose master is the ready node with the lowest address.
 //! Libraries combine all masters' replies to `DBSIZE`, `KEYS` and `SCAN`, and each node answers
 //! these for the whole cluster. `CLUSTER NODES` is refused and `INFO` says `cluster_enabled:0`,
 //! because some clients would switch to cluster mode by themselves, and then reject commands.
 //!
-//! **With `cluster-mode`, each chain is a shard**, whose master is its live node with the lowest
+//! **With `cluster-mode`, each chain is a shard**, whose master is its ready node with the lowest
 //! number. Commands without keys then cover one chain: see [`Scope`](crate::resp::scope::Scope).
 //!
 //! The reported addresses are the same as for [`SENTINEL`](super::sentinel).
 
 use super::sentinel::{others, own};
 use crate::address::Address;
-use crate::resp::command::{Action, Call, Command, HELP, LOCAL, unknown_subcommand};
+use crate::resp::backend::Unready;
+use crate::resp::command::{Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::executor::Executor;
 use crate::resp::syntax::{Argument, Kind, map};
 use crate::resp::words::check_length;
@@ -78,10 +80,13 @@ const MYID: Command = Command {
 const NODES: Command = Command {
     name: "NODES",
     arity: 2,
-    summary: "With `cluster-mode`, returns a line for each live node. Otherwise it is unknown.",
+    summary: "With `cluster-mode`, returns a line for each live node. Otherwise it is refused.",
     run: |call| match call.shared.mode.chains().and_then(Executor::slot_ranges) {
         Some(_) => Ok(Action::Reply(Reply::verbatim(Nodes::of(call).lines()))),
-        None => Err(unknown_subcommand(call.command, call.words[1])),
+        None => Err(Reply::error(
+            "ERR unknown subcommand 'NODES' unless the cluster file has `cluster-mode = true`: use \
+             CLUSTER SLOTS or CLUSTER SHARDS, or see docs/operating/growing.md",
+        )),
     },
     ..ROW
 };
@@ -105,17 +110,29 @@ const SLOTS: Command = Command {
 
 pub(super) const READONLY: Command = Command {
     name: "READONLY",
-    summary: "Returns `OK` and has no effect: every node accepts reads and writes.",
-    run: |_| Ok(Action::Reply(Reply::OK)),
+    summary: "Marks the connection as a cluster client's, whose `PUBSUB` counts each subscriber at \
+        one node only. The node still accepts reads and writes.",
+    run: |call| set_readonly(call, true),
     ..ROW
 };
 
 pub(super) const READWRITE: Command = Command {
     name: "READWRITE",
-    summary: "The same as READONLY.",
-    run: |_| Ok(Action::Reply(Reply::OK)),
+    summary: "Undoes READONLY.",
+    run: |call| set_readonly(call, false),
     ..ROW
 };
+
+fn set_readonly(call: &mut Call<'_>, is_readonly: bool) -> CommandResult {
+    call.settings.is_readonly = is_readonly;
+    Ok(Action::Reply(Reply::OK))
+}
+
+/// Returns whether this node reports itself as a master.
+pub(super) fn is_master(call: &Call<'_>) -> bool {
+    let Nodes { own, shards, .. } = Nodes::of(call);
+    shards.iter().any(|shard| shard.nodes.first().is_some_and(|node| node.address == own))
+}
 
 /// The cluster's topology as this node reports it.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -125,8 +142,8 @@ struct Nodes {
     shards: Vec<Shard>,
     /// The number of the map of the keys.
     epoch: u32,
-    /// Whether this node is cut off, or some slots have no chain that serves.
-    has_failed: bool,
+    /// The number of slots whose chain has no node that serves.
+    failed_slots: u16,
 }
 
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -134,56 +151,87 @@ struct Shard {
     /// The first and the last slot of each range.
     slots: Vec<(u16, u16)>,
     /// The nodes believed to be alive, if any are. The first is reported as the master.
-    nodes: Vec<Address>,
+    nodes: Vec<Node>,
+}
+
+#[derive(Clone, Debug, Eq, PartialEq)]
+struct Node {
+    address: Address,
+    health: Health,
+    /// Its commit index, as far as this node knows.
+    offset: u64,
+}
+
+/// A node's state in the words of `CLUSTER SHARDS`, from best to worst.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+enum Health {
+    Online,
+    Loading,
+    Failed,
 }
 
 impl Nodes {
     fn of(call: &Call<'_>) -> Self {
-        let (executor, gone) = (call.shared.mode.chains(), call.unusable_nodes());
-        let (own, is_cut_off, mut all) = (own(call), call.service.is_cut_off(), others(call));
-        // The others do not list this node.
+        let executor = call.shared.mode.chains();
         let chains = executor.map(|it| it.node().nodes()).unwrap_or_default();
+        // The others do not list this node.
         let listed = call.service.doors().others;
         let own_id = chains.keys().copied().find(|id| listed.iter().all(|it| it.0 != *id));
-        let mut live = all.clone();
-        live.retain(|(node, _)| !gone.contains(node));
-        all.push((own_id.unwrap_or(0), own.clone()));
-        live.extend(all.last().filter(|_| !is_cut_off).cloned());
-        let shards = match executor.and_then(Executor::slot_ranges) {
-            Some(ranges) => by_chain(&ranges, &chains, [live, all].map(BTreeMap::from_iter)),
-            None => vec![single(live)],
+        let unready = call.shared.mode.unready(&**call.service);
+        let mut all = other_nodes(call);
+        let health = match unready {
+            None => Health::Online,
+            Some(Unready::CutOff) => Health::Failed,
+            Some(_) => Health::Loading,
         };
+        let own = own(call);
+        let offset = call.shared.mode.offset();
+        all.push((own_id.unwrap_or(0), Node { address: own.clone(), health, offset }));
+        let ranges = executor.and_then(Executor::slot_ranges);
+        let shards = match &ranges {
+            Some(ranges) => by_chain(ranges, &chains, &cold::map(all)),
+            None => vec![single(all)],
+        };
+        let is_cut_off = unready == Some(Unready::CutOff);
+        let failed_slots = if is_cut_off { SLOT_COUNT } else { call.unserved_slots() };
         let epoch = executor.map_or(0, |it| it.events().maps.number());
-        Nodes { own, shards, epoch, has_failed: is_cut_off || call.lacks_a_shard() }
+        Nodes { own, shards, epoch, failed_slots }
     }
 
-    /// Builds the reply to `CLUSTER SLOTS`.
+    /// Builds the reply to `CLUSTER SLOTS`, which cannot tell a node's health. So it has only the
+    /// nodes that are as well as their master.
     fn slots(&self) -> Reply {
-        let node = |node: &Address| {
+        let node = |Node { address, .. }: &Node| {
             let nothing_more = Reply::Map(Vec::new());
-            Reply::Array(vec![ip(node), port(node), Reply::text(id(node)), nothing_more])
+            Reply::Array(vec![ip(address), port(address), Reply::text(id(address)), nothing_more])
         };
         let served = self.shards.iter().filter(|shard| !shard.nodes.is_empty());
         let mut ranges =
             Vec::from_iter(served.flat_map(|it| it.slots.iter().map(move |range| (range, it))));
         cold::sort_by_key(&mut ranges, |(range, _)| **range);
         let entry = |(range, shard): (_, &Shard)| {
-            Reply::Array(ends(range).into_iter().chain(shard.nodes.iter().map(node)).collect())
+            let best = shard.nodes.iter().filter(|it| it.health == shard.nodes[0].health);
+            Reply::Array(ends(range).into_iter().chain(best.map(node)).collect())
         };
         Reply::Array(ranges.into_iter().map(entry).collect())
     }
 
     /// Builds the reply to `CLUSTER SHARDS`.
     fn shards(&self) -> Reply {
-        let node = |(number, node): (usize, &Address)| {
+        let node = |(number, Node { address, health, offset }): (usize, &Node)| {
+            let health = match health {
+                Health::Online => "online",
+                Health::Loading => "loading",
+                Health::Failed => "fail",
+            };
             map(vec![
-                ("id", Reply::text(id(node))),
-                ("port", port(node)),
-                ("ip", ip(node)),
-                ("endpoint", ip(node)),
+                ("id", Reply::text(id(address))),
+                ("port", port(address)),
+                ("ip", ip(address)),
+                ("endpoint", ip(address)),
                 ("role", Reply::text(if number == 0 { "master" } else { "replica" })),
-                ("replication-offset", Reply::Integer(0)),
-                ("health", Reply::text("online")),
+                ("replication-offset", Reply::Integer(offset.cast_signed())),
+                ("health", Reply::text(health)),
             ])
         };
         let shard = |shard: &Shard| {
@@ -197,31 +245,38 @@ impl Nodes {
     /// Builds the reply to `CLUSTER NODES`. There is no cluster bus, so its port is 0.
     fn lines(&self) -> String {
         let mut text = String::new();
-        for (shard, node) in
-            self.shards.iter().flat_map(|it| it.nodes.iter().map(move |node| (it, node)))
-        {
-            let (master, myself) =
-                (&shard.nodes[0], if *node == self.own { "myself," } else { "" });
-            let role =
-                if node == master { "master -".into() } else { format!("slave {}", id(master)) };
-            let (host, port, epoch) = (node.host(), node.port(), self.epoch);
-            text += &format!("{} {host}:{port}@0 {myself}{role} 0 0 {epoch} connected", id(node));
-            for (first, last) in shard.slots.iter().filter(|_| node == master) {
-                text +=
-                    &if first == last { format!(" {first}") } else { format!(" {first}-{last}") };
+        for shard in &self.shards {
+            for node in &shard.nodes {
+                text += &self.line(shard, node);
             }
-            text.push('\n');
         }
         text
     }
 
+    fn line(&self, shard: &Shard, Node { address, health, .. }: &Node) -> String {
+        let master = &shard.nodes[0].address;
+        let myself = if *address == self.own { "myself," } else { "" };
+        let role = if address == master { "master" } else { "slave" };
+        let its_master = if address == master { "-".to_string() } else { id(master) };
+        let (fail, link) = match health {
+            Health::Failed => (",fail", "disconnected"),
+            Health::Online | Health::Loading => ("", "connected"),
+        };
+        let at = format!("{} {}:{}@0", id(address), address.host(), address.port());
+        let mut text = format!("{at} {myself}{role}{fail} {its_master} 0 0 {} {link}", self.epoch);
+        for (first, last) in shard.slots.iter().filter(|_| address == master) {
+            text += &if first == last { format!(" {first}") } else { format!(" {first}-{last}") };
+        }
+        text + "\n"
+    }
+
     /// Builds the reply to `CLUSTER INFO`.
     fn info(&self) -> String {
-        let (state, failed) = if self.has_failed { ("fail", SLOT_COUNT) } else { ("ok", 0) };
+        let failed = self.failed_slots;
         let nodes: usize = self.shards.iter().map(|shard| shard.nodes.len()).sum();
         let size = self.shards.iter().filter(|shard| !shard.slots.is_empty()).count();
         let lines = [
-            ("cluster_state", state.to_string()),
+            ("cluster_state", if failed > 0 { "fail" } else { "ok" }.to_string()),
             ("cluster_slots_assigned", SLOT_COUNT.to_string()),
             ("cluster_slots_ok", (SLOT_COUNT - failed).to_string()),
             ("cluster_slots_pfail", "0".to_string()),
@@ -233,29 +288,51 @@ impl Nodes {
     }
 }
 
+/// Lists the other nodes, each with its number.
+fn other_nodes(call: &Call<'_>) -> Vec<(u32, Node)> {
+    let unusable = call.unusable_nodes();
+    let peers = call.executor().map(|it| it.node().peers()).unwrap_or_default();
+    // Without cluster mode, nodes announce no index, and this node's stands for theirs.
+    let own_offset = call.shared.mode.offset();
+    let node = |(id, address)| {
+        let peer = peers.get(&id);
+        let health = match peer {
+            _ if unusable.contains(&id) => Health::Failed,
+            Some(peer) if !peer.is_ready => Health::Loading,
+            Some(_) | None => Health::Online,
+        };
+        let offset = peer.and_then(|peer| peer.committed).unwrap_or(own_offset);
+        (id, Node { address, health, offset })
+    };
+    others(call).into_iter().map(node).collect()
+}
+
 /// Makes one shard of all live nodes.
-fn single(live: Vec<(u32, Address)>) -> Shard {
-    let mut nodes = Vec::from_iter(live.into_iter().map(|(_, address)| address));
-    cold::sort(&mut nodes);
+fn single(all: Vec<(u32, Node)>) -> Shard {
+    let mut nodes = Vec::from_iter(all.into_iter().map(|(_, node)| node));
+    nodes.retain(|node| node.health != Health::Failed);
+    cold::sort_by_key(&mut nodes, |node| (node.health, node.address.clone()));
     Shard { slots: vec![(0, SLOT_COUNT - 1)], nodes }
 }
 
-/// Makes a shard of each chain, from its `live` nodes. A chain that has none keeps its slots at its
+/// Makes a shard of each chain, from its live nodes. A chain that has none keeps its slots at its
 /// dead ones, since a library that was told otherwise would never ask that chain again. Libraries
 /// refuse a cluster with unserved slots, so those of an unknown chain go to the first shard.
 fn by_chain(
     ranges: &[(u16, u16, u32)],
     chains: &BTreeMap<u32, usize>,
-    [live, all]: [BTreeMap<u32, Address>; 2],
+    all: &BTreeMap<u32, Node>,
 ) -> Vec<Shard> {
     let mut shards = BTreeMap::new();
     for &chain in chains.values() {
-        let among = |addresses: &BTreeMap<u32, Address>| {
-            let own = addresses.iter().filter(|(node, _)| chains.get(node) == Some(&chain));
-            Some(Vec::from_iter(own.map(|(_, it)| it.clone()))).filter(|nodes| !nodes.is_empty())
-        };
+        let own = all.iter().filter(|(node, _)| chains.get(node) == Some(&chain));
+        let mut nodes = Vec::from_iter(own.map(|(_, node)| node.clone()));
+        cold::sort_by_key(&mut nodes, |node| node.health);
         let has_slots = ranges.iter().any(|range| range.2 as usize == chain);
-        if let Some(nodes) = among(&live).or_else(|| among(&all).filter(|_| has_slots)) {
+        if !has_slots || nodes.iter().any(|node| node.health != Health::Failed) {
+            nodes.retain(|node| node.health != Health::Failed);
+        }
+        if !nodes.is_empty() {
             shards.insert(chain, Shard { slots: Vec::new(), nodes });
         }
     }
@@ -294,6 +371,7 @@ fn id(node: &Address) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::Health::{Failed, Loading, Online};
     use super::*;
     use crate::resp::commands::tests::reply_to;
 
@@ -301,31 +379,37 @@ mod tests {
         text.parse().expect("an address")
     }
 
-    fn live(nodes: &[u32]) -> Vec<(u32, Address)> {
-        nodes.iter().map(|node| (*node, address(&format!("10.0.0.{node}:6379")))).collect()
+    fn nodes(healths: &[(u32, Health)]) -> Vec<(u32, Node)> {
+        let node = |&(number, health): &(u32, Health)| {
+            let address = address(&format!("10.0.0.{number}:6379"));
+            (number, Node { address, health, offset: 9 })
+        };
+        healths.iter().map(node).collect()
     }
 
     #[test]
-    fn the_lowest_address_is_the_master_of_a_single_shard() {
-        let hosts = single(live(&[3, 1, 2])).nodes.into_iter().map(|at| at.host());
-        assert_eq!(Vec::from_iter(hosts), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
+    fn the_ready_node_with_the_lowest_address_is_the_master_of_a_single_shard() {
+        let all = nodes(&[(4, Online), (1, Failed), (2, Loading), (3, Online)]);
+        let hosts = single(all).nodes.into_iter().map(|node| node.address.host());
+        assert_eq!(Vec::from_iter(hosts), ["10.0.0.3", "10.0.0.4", "10.0.0.2"]);
     }
 
     #[test]
     fn a_chain_without_live_nodes_keeps_its_slots_and_an_unknown_one_does_not() {
         let chains = BTreeMap::from([(1, 0), (2, 0), (3, 0), (4, 1)]);
         let ranges = [(0, 9, 1), (10, 10, 2), (11, 16383, 0)];
-        let addresses = [live(&[2, 3]), live(&[1, 2, 3, 4])].map(BTreeMap::from_iter);
-        let shards = by_chain(&ranges, &chains, addresses);
-        let nodes = Nodes { own: address("10.0.0.3:6379"), shards, epoch: 7, has_failed: false };
+        let all = nodes(&[(1, Failed), (2, Online), (3, Online), (4, Failed)]);
+        let shards = by_chain(&ranges, &chains, &BTreeMap::from_iter(all));
+        let nodes = Nodes { own: address("10.0.0.3:6379"), shards, epoch: 7, failed_slots: 10 };
         let lines = nodes.lines().replace(&id(&address("10.0.0.2:6379")), "TWO");
         let lines = Vec::from_iter(lines.lines().map(|line| line.split_once(' ').unwrap().1));
         let expected = [
             "10.0.0.2:6379@0 master - 0 0 7 connected 10 11-16383",
             "10.0.0.3:6379@0 myself,slave TWO 0 0 7 connected",
-            "10.0.0.4:6379@0 master - 0 0 7 connected 0-9",
+            "10.0.0.4:6379@0 master,fail - 0 0 7 disconnected 0-9",
         ];
         assert_eq!(lines, expected);
+        assert!(nodes.info().contains("cluster_slots_ok:16374\r\n"));
     }
 
     /// The expected hash slots are Redis's replies for the same keys.

@@ -58,6 +58,8 @@ fn hello(call: &mut Call<'_>) -> CommandResult {
     // Parse all options first, so that none is applied if one is invalid.
     let HelloOptions { protocol, login, name } = HelloOptions::of(&call.words[1..])?;
     let (claimed, mode) = (call.shared.claimed_version(), call.shared.mode.name());
+    let role = if call.service.is_cut_off() { "replica" } else { "master" };
+    let zone = call.shared.mode.zone();
     let apply = move |client: &Client| {
         if let Some(name) = name {
             client.rename(name);
@@ -65,7 +67,7 @@ fn hello(call: &mut Call<'_>) -> CommandResult {
         if let Some(protocol) = protocol {
             client.set_protocol(protocol);
         }
-        about(client, claimed, mode)
+        about(client, claimed, mode, role, zone)
     };
     match login {
         Some(login) => login.then(call, apply),
@@ -75,17 +77,25 @@ fn hello(call: &mut Call<'_>) -> CommandResult {
 }
 
 /// Builds the reply to `HELLO`.
-fn about(client: &Client, redis_version: Option<&str>, mode: &str) -> Reply {
+fn about(
+    client: &Client,
+    redis_version: Option<&str>,
+    mode: &str,
+    role: &str,
+    zone: Option<String>,
+) -> Reply {
     let pair = |name: &str, reply| (Reply::text(name), reply);
-    Reply::Map(vec![
+    let mut fields = vec![
         pair("server", Reply::text(redis_version.map_or("chainring", |_| "redis"))),
         pair("version", Reply::text(redis_version.unwrap_or(env!("CARGO_PKG_VERSION")))),
         pair("proto", Reply::Integer(client.protocol().number())),
         pair("id", Reply::Integer(i64::try_from(client.number).unwrap_or(i64::MAX))),
         pair("mode", Reply::text(mode)),
-        pair("role", Reply::text("master")),
+        pair("role", Reply::text(role)),
         pair("modules", Reply::Array(Vec::new())),
-    ])
+    ];
+    fields.extend(zone.map(|zone| pair("availability_zone", Reply::text(zone))));
+    Reply::Map(fields)
 }
 
 impl HelloOptions {

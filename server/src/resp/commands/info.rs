@@ -21,7 +21,7 @@ use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::wire::Words;
-use crate::resp::{Lines, keyspace};
+use crate::resp::{Lines, Unready, keyspace};
 use chainring_commands::Reply;
 use std::fs;
 use std::net::SocketAddr;
@@ -196,12 +196,16 @@ fn reply(
     local: SocketAddr,
     keys: &Lines,
 ) -> Reply {
+    let is_loading = || {
+        let unready = shared.mode.unready(service);
+        shared.mode.is_chains() && unready.is_some_and(Unready::delays_subscriptions)
+    };
     // Sections are computed lazily, since some read files in `/proc`.
     let sections: [(&str, &dyn Fn() -> Lines); 13] = [
         ("Server", &|| server(shared, local)),
         ("Clients", &|| clients(shared)),
         ("Memory", &|| [memory(), memory_settings(shared)].concat()),
-        ("Persistence", &persistence),
+        ("Persistence", &|| persistence(is_loading())),
         ("Stats", &|| stats(shared)),
         ("Replication", &|| replication(shared, service.is_cut_off())),
         ("CPU", &cpu),
@@ -268,6 +272,7 @@ fn server(shared: &Shared, local: SocketAddr) -> Lines {
         line("uptime_in_seconds", uptime),
         line("uptime_in_days", uptime / (24 * 60 * 60)),
         line("executable", executable.display()),
+        line("availability_zone", shared.mode.zone().unwrap_or_default()),
     ]
 }
 
@@ -332,11 +337,11 @@ fn human_size(bytes: u64) -> String {
     }
 }
 
-/// Returns the `# Persistence` fields, which are constant: acknowledged writes are on disk, there
-/// are no snapshots, and a node loads nothing before it serves.
-fn persistence() -> Lines {
+/// Returns the `# Persistence` fields. Acknowledged writes are on disk, and there are no snapshots.
+/// Libraries such as ioredis wait while a server is loading, and only then subscribe again.
+fn persistence(is_loading: bool) -> Lines {
     lines(&[
-        ("loading", "0"),
+        ("loading", if is_loading { "1" } else { "0" }),
         ("async_loading", "0"),
         ("rdb_changes_since_last_save", "0"),
         ("rdb_bgsave_in_progress", "0"),
@@ -379,9 +384,9 @@ fn replication(shared: &Shared, is_cut_off: bool) -> Lines {
     };
     all.extend(lines(&[("connected_slaves", "0"), ("master_failover_state", "no-failover")]));
     all.push(line("master_replid", shared.info_cache.run()));
+    all.push(line("master_replid2", "0".repeat(40)));
+    all.push(line("master_repl_offset", shared.mode.offset()));
     all.extend(lines(&[
-        ("master_replid2", "0000000000000000000000000000000000000000"),
-        ("master_repl_offset", "0"),
         ("second_repl_offset", "-1"),
         ("repl_backlog_active", "0"),
         ("repl_backlog_size", "0"),

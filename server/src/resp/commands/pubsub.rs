@@ -1,5 +1,6 @@
 //! `PUBSUB`: what clients have subscribed to.
 
+use super::cluster;
 use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags, HELP, LOCAL};
 use crate::resp::executor::Executor;
 use crate::resp::item::{TOO_LARGE, failed};
@@ -65,15 +66,15 @@ const NUMPAT: Command = Command {
     name: "NUMPAT",
     arity: 2,
     summary: "Returns the number of patterns that have subscribers.",
-    run: |call| {
-        if is_local(call) {
-            return Ok(Action::Reply(Reply::count(
-                call.executor()?.events().subscribers.patterns_here(),
-            )));
+    run: |call| match Counted::of(call) {
+        Counted::Nothing => Ok(Action::Reply(Reply::count(0))),
+        Counted::Here => {
+            let patterns = call.executor()?.events().subscribers.names_here(Topic::Pattern);
+            Ok(Action::Reply(Reply::count(patterns.len())))
         }
-        describe(call, |executor| {
+        Counted::All => describe(call, |executor| {
             Reply::count(executor.events().subscribers.names(Topic::Pattern).len())
-        })
+        }),
     },
     ..ROW
 };
@@ -81,9 +82,31 @@ const NUMPAT: Command = Command {
 /// Maximum total size of the channel names in one subscriber-count query to the other nodes.
 const ASKED_BYTES: usize = 1 << 20;
 
-/// Tells whether counts are of this node alone. In cluster mode, libraries add up those of all.
-fn is_local(call: &Call<'_>) -> bool {
-    !call.settings.covers_all_chains && Scope::usual(&call.shared.mode) != Scope::Cluster
+/// Whose subscriptions a reply covers. Cluster clients combine the replies of all nodes, which must
+/// then have each subscription once.
+#[derive(Clone, Copy, PartialEq)]
+enum Counted {
+    /// Those of the whole cluster.
+    All,
+    /// Those of this node, as in Redis Cluster. This holds in cluster mode.
+    Here,
+    /// None. Outside cluster mode the master answers for all, so a cluster client gets nothing from
+    /// the replicas.
+    Nothing,
+}
+
+impl Counted {
+    fn of(call: &Call<'_>) -> Self {
+        if call.settings.covers_all_chains {
+            Counted::All
+        } else if Scope::usual(&call.shared.mode) != Scope::Cluster {
+            Counted::Here
+        } else if call.settings.is_readonly && !cluster::is_master(call) {
+            Counted::Nothing
+        } else {
+            Counted::All
+        }
+    }
 }
 
 /// Replies once this node has the other nodes' changes. `EXEC` cannot wait for them.
@@ -108,8 +131,13 @@ fn channels(call: &Call<'_>, topic: Topic) -> CommandResult {
         _ => return Err(Reply::error("ERR unknown subcommand or wrong number of arguments")),
     };
     let client = Arc::clone(call.client);
+    let counted = Counted::of(call);
     describe(call, move |executor| {
-        let mut names = executor.events().subscribers.names(topic);
+        let mut names = match counted {
+            Counted::All => executor.events().subscribers.names(topic),
+            Counted::Here => executor.events().subscribers.names_here(topic),
+            Counted::Nothing => Default::default(),
+        };
         names.retain(|name| client.may_use_channel(name, None));
         names.retain(|name| wanted.as_ref().is_none_or(|pattern| pattern.matches(name)));
         Reply::Array(names.into_iter().map(Reply::bulk).collect())
@@ -119,7 +147,10 @@ fn channels(call: &Call<'_>, topic: Topic) -> CommandResult {
 fn counts(call: &Call<'_>, topic: Topic) -> CommandResult {
     let executor = call.executor()?.clone();
     let names: Vec<_> = call.words[2..].iter().map(|name| name.to_vec()).collect();
-    if is_local(call) {
+    let counted = Counted::of(call);
+    if counted == Counted::Nothing {
+        return Ok(Action::Reply(pairs(vec![0; names.len()], names)));
+    } else if counted == Counted::Here {
         let count = |name: &Vec<u8>| executor.events().subscribers.count_here(topic, name) as u64;
         return Ok(Action::Reply(pairs(names.iter().map(count).collect(), names)));
     }

@@ -23,5 +23,6 @@ fn role(call: &mut Call<'_>) -> CommandResult {
         return Ok(Action::Reply(Reply::Array(fields.into())));
     }
     let no_replicas = Reply::Array(Vec::new());
-    Ok(Action::Reply(Reply::Array(vec![Reply::text("master"), Reply::Integer(0), no_replicas])))
+    let offset = Reply::Integer(call.shared.mode.offset().cast_signed());
+    Ok(Action::Reply(Reply::Array(vec![Reply::text("master"), offset, no_replicas])))
 }

@@ -6,14 +6,15 @@
 //! itself. Any master name gets the same answer; a list of all masters shows this node under each
 //! of [`info_cache::MASTERS`].
 //!
-//! A node that is [cut off](crate::resp::Service::is_cut_off) from the majority reports no master,
-//! so that the library asks the next sentinel.
+//! A node that is [not ready](Unready) names one that is. If it knows none, or is cut off from the
+//! majority, it reports no master, so that the library asks the next sentinel.
 //!
 //! Addresses come from the cluster file, host names included, so clients must be able to reach
 //! them. A wildcard address is replaced by the one to which the client connected. A library that
 //! [subscribes](super::subscribe) to `+switch-master` is notified when a node fails.
 
 use crate::address::Address;
+use crate::resp::backend::Unready;
 use crate::resp::command::{Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::info_cache;
 use crate::resp::secrets::Secrets;
@@ -50,8 +51,8 @@ const CKQUORUM: Command = Command {
 const GET_MASTER: Command = Command {
     name: "GET-MASTER-ADDR-BY-NAME",
     arity: 3,
-    summary: "Returns this node's address from the cluster file, or nil while the node cannot \
-        reach a majority.",
+    summary: "Returns this node's address from the cluster file. A node that is not ready returns \
+        that of one that is, or nil.",
     arguments: &[MASTER_NAME],
     run: address,
     ..ROW
@@ -64,10 +65,8 @@ const MASTER: Command = Command {
     arguments: &[MASTER_NAME],
     run: |call| {
         note(call);
-        match call.service.is_cut_off() {
-            true => Err(Reply::error("ERR No such master with that name")),
-            false => Ok(Action::Reply(master(call, call.words[2]))),
-        }
+        let address = chosen(call).ok_or(Reply::error("ERR No such master with that name"))?;
+        Ok(Action::Reply(master(call, call.words[2], &address)))
     },
     ..ROW
 };
@@ -142,32 +141,39 @@ fn note(call: &mut Call<'_>) {
     }
 }
 
+/// Returns the address to which a client is sent.
+fn chosen(call: &Call<'_>) -> Option<Address> {
+    let unready = match call.shared.mode.unready(&**call.service) {
+        None => return Some(own(call)),
+        Some(Unready::CutOff) => return None,
+        Some(unready) => unready,
+    };
+    let peers = call.executor().ok()?.node().peers();
+    let unusable = call.unusable_nodes();
+    let is_ready =
+        |node: &u32| peers.get(node).is_some_and(|it| it.is_ready) && !unusable.contains(node);
+    let other = others(call).into_iter().find(|(node, _)| is_ready(node));
+    other.map(|(_, address)| address).or_else(|| unready.is_last_resort().then(|| own(call)))
+}
+
 fn address(call: &mut Call<'_>) -> CommandResult {
     note(call);
-    if call.service.is_cut_off() {
-        return Ok(Action::Reply(Reply::Nil));
-    }
-    let own = own(call);
-    let (ip, port) = (own.host(), own.port().to_string());
-    Ok(Action::Reply(Reply::Array(vec![Reply::text(&ip), Reply::text(&port)])))
+    let words = |at: Address| vec![Reply::text(at.host()), Reply::text(at.port().to_string())];
+    Ok(Action::Reply(chosen(call).map_or(Reply::Nil, |at| Reply::Array(words(at)))))
 }
 
 fn masters(call: &mut Call<'_>) -> CommandResult {
     note(call);
-    if call.service.is_cut_off() {
-        return Ok(Action::Reply(Reply::Array(Vec::new())));
-    }
-    Ok(Action::Reply(Reply::Array(
-        info_cache::MASTERS.map(|name| master(call, name.as_bytes())).into(),
-    )))
+    let named = |at: Address| info_cache::MASTERS.map(|name| master(call, name.as_bytes(), &at));
+    Ok(Action::Reply(Reply::Array(chosen(call).into_iter().flat_map(named).collect())))
 }
 
-/// Describes this node as the master called `name`.
-fn master(call: &Call<'_>, name: &[u8]) -> Reply {
+/// Describes the master called `name`.
+fn master(call: &Call<'_>, name: &[u8], address: &Address) -> Reply {
     let others = call.service.doors().others.len().to_string();
     let quorum = "1";
     let name = printable(name, 128);
-    let mut fields = instance(&name, &own(call), call.shared.info_cache.run(), "master");
+    let mut fields = instance(&name, address, call.shared.info_cache.run(), "master");
     fields.extend([
         field("role-reported", "master"),
         field("config-epoch", "0"),

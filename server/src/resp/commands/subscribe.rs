@@ -1,6 +1,6 @@
 //! `SUBSCRIBE` and the other commands that change subscriptions.
 //!
-//! This node must be a member of its chain. Otherwise a subscription is refused, since its client
+//! This node must be a member of its chain. Otherwise a subscription waits, since its client
 //! would miss messages. A subscription starts or ends only after the messages that were
 //! acknowledged before the command are delivered, and is confirmed when the other nodes know of it.
 //!
@@ -38,6 +38,7 @@ pub(super) const SUBSCRIBE: Command = Command {
     group: "pubsub",
     since: "2.0.0",
     in_multi: InMulti::Refused,
+    is_setup: true,
     summary: "Subscribes to channels. While the connection stays open, it gets every message \
         once, in the order of the log.",
     differs: Some((
@@ -77,6 +78,7 @@ pub(super) const UNSUBSCRIBE: Command = Command {
     channels: Channels::None,
     arity: -1,
     in_multi: InMulti::Queued,
+    is_setup: false,
     summary: "Unsubscribes from the given channels, or from all.",
     differs: None,
     arguments: &[CHANNEL.optional().many()],

@@ -50,6 +50,7 @@ pub(super) fn reply_to(line: &str) -> String {
 
 fn done(line: &str, has_chains: bool) -> CommandResult {
     let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+    #[expect(clippy::disallowed_methods, reason = "nothing is sent")]
     let (runs, _) = tokio::sync::mpsc::unbounded_channel();
     let executor =
         has_chains.then(|| Executor::detached_at(Level::NEWEST, 1, runs, Box::new(|| None)).0);

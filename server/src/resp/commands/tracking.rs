@@ -16,6 +16,7 @@ const ROW: Command =
 pub(super) const TRACKING: Command = Command {
     name: "TRACKING",
     arity: -3,
+    is_setup: true,
     summary: "Tells the client when a key that it has read, or one with a prefix, changes through \
         any node. It needs a chain.",
     differs: Some((

@@ -2,29 +2,10 @@
 //! messages.
 
 use super::{Connection, Finished, SlotState};
-use crate::resp::command::{Call, Change, Command};
 use crate::resp::events::subscribing::Place;
 use crate::resp::events::{Listener, Start};
-use crate::resp::item::UNAVAILABLE;
-use crate::resp::wire::{Protocol, Words};
+use crate::resp::wire::Protocol;
 use chainring_commands::Reply;
-use std::time::Duration;
-
-/// How long a change of subscriptions waits for earlier messages, if that is optional.
-const BRIEF_WAIT: Duration = Duration::from_millis(500);
-
-/// A change of subscriptions that waits until earlier messages are delivered.
-pub(super) struct Deferred {
-    words: Vec<Vec<u8>>,
-    change: Change,
-    /// Whether the change is made even if the wait fails.
-    is_optional: bool,
-    /// The memory that `words` holds.
-    pub(super) bytes: usize,
-    /// The number of input bytes buffered after this command when it began to wait for message
-    /// delivery.
-    pub(super) buffered: Option<usize>,
-}
 
 /// A command that is held back until a change of subscriptions can be confirmed.
 pub(super) struct Unconfirmed {
@@ -100,63 +81,6 @@ impl Connection {
             }
             Finished::Barrier(passed.is_some())
         }));
-    }
-
-    /// Makes a command wait for the connection's earlier commands, and then for the delivery of all
-    /// acknowledged messages. No later command is read meanwhile.
-    pub(super) fn defer(&mut self, words: &Words<'_>, change: Change, is_optional: bool) {
-        let bytes = words.iter().map(|word| size_of::<Vec<u8>>() + word.len()).sum();
-        let words = words.iter().map(|word| word.to_vec()).collect();
-        self.deferred =
-            Some(Box::new(Deferred { words, change, is_optional, bytes, buffered: None }));
-        self.queue(SlotState::Exclusive, false);
-        self.exclusive = Some(Box::new(move |service, shared| {
-            Box::pin(async move {
-                let has_passed = match shared.mode.chains() {
-                    Some(executor) if is_optional => executor.await_live_chains(BRIEF_WAIT).await,
-                    Some(executor) => executor.await_delivery(service.deadline()).await,
-                    None => false,
-                };
-                if has_passed { Reply::OK } else { UNAVAILABLE }
-            })
-        }));
-    }
-
-    /// Runs the deferred subscription change, if `reply` is the result of its wait for message
-    /// delivery. Returns the reply to send for `slot`.
-    pub(super) fn resume(&mut self, slot: u64, reply: Reply) -> Reply {
-        let is_its_slot = slot == self.first && self.is_listing();
-        let Some(deferred) = self.deferred.take_if(|_| is_its_slot) else { return reply };
-        let has_passed = reply == Reply::OK;
-        if !has_passed && !deferred.is_optional {
-            self.shed();
-            self.leave_if_cut_off();
-            return reply;
-        }
-        self.is_delivered = has_passed && !self.stalled;
-        self.late_input = self.reader.waiting().saturating_sub(deferred.buffered.unwrap_or(0));
-        let words: Vec<_> = deferred.words.iter().map(Vec::as_slice).collect();
-        let mut call = Call {
-            command: &Command::NEW,
-            row: &Command::NEW,
-            words: &words,
-            map: self.routing.map(),
-            client: &self.client,
-            settings: &mut self.settings,
-            service: &self.service,
-            table: self.table,
-            shared: &self.shared,
-        };
-        // The user may have lost rights during the wait.
-        let (Ok(reply) | Err(reply)) =
-            call.resolve().and_then(|()| (deferred.change)(&mut call, None));
-        if let Reply::Pushes(_) = reply {
-            self.slots[0].silent = false;
-            if has_passed {
-                self.confirm_after(slot, None);
-            }
-        }
-        reply
     }
 
     /// Writes pub/sub messages between replies until `out` has `max` bytes, and returns whether it

@@ -103,7 +103,10 @@ impl Connection {
         let long = self.service.deadline() / 4;
         let is_overdue = began.elapsed() > long;
         if is_overdue && !self.pipeline.has_progressed && self.pipeline.progress.elapsed() > long {
-            self.shared.budget.note_stall();
+            // The command of a client that has left may only have waited too long for its share.
+            if !self.ended {
+                self.shared.budget.note_stall();
+            }
             self.shed();
         }
         is_overdue

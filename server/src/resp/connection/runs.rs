@@ -11,7 +11,7 @@ use super::{Connection, Finished, Permit, SlotState};
 use crate::resp::Share;
 use crate::resp::backend::{Failure, RunResult};
 use crate::resp::budget::ReadWindow;
-use crate::resp::executor::{RunOptions, Stamps};
+use crate::resp::executor::{RunOptions, Sender, Stamps};
 use crate::resp::item::{self, Encoded, Item, TOO_LARGE, Then, UNAVAILABLE};
 use crate::resp::large::Patience;
 use crate::resp::peers::scripts::Scripts;
@@ -35,6 +35,10 @@ const QUEUED_BYTES: usize = 2 << 20;
 /// No further part of a split command is queued once the queued commands and the values that they
 /// read reach this size. Other connections then wait for only a few of the command's large values.
 const PART_BYTES: usize = 4 << 20;
+
+/// The memory of a queued command beside its bytes, if it travels alone and if it shares a run.
+const OVERHEAD_ALONE: usize = 1536;
+const OVERHEAD_IN_RUN: usize = 384;
 
 /// A connection's commands that are waiting to be sent to the cluster or are in flight.
 #[derive(Default)]
@@ -222,6 +226,28 @@ fn next_run(queue: &Queue<Queued>, before: u64, map: u32) -> Option<(queue::Run,
 }
 
 impl Connection {
+    /// Estimates the memory that the queued commands use beside their bytes.
+    pub(super) fn overhead_of_commands(&self) -> usize {
+        let each = if self.shared.mode.sends_by_key() { OVERHEAD_ALONE } else { OVERHEAD_IN_RUN };
+        self.runs.len() * each
+    }
+
+    /// Estimates the memory of the commands that wait only for the cluster. It is capped, since
+    /// large commands have their own [back-pressure](super::intake).
+    pub(in crate::resp) fn weight_of_commands(&self) -> usize {
+        if self.stalled || self.blocking.is_some() {
+            return 0;
+        }
+        let unparsed = if self.full { self.reader.capacity() } else { 0 };
+        (self.runs.bytes + self.overhead_of_commands() + unparsed).min(QUEUED_BYTES) / 4096 * 4096
+    }
+
+    /// Returns whether the connection takes no further command until its earlier ones have ended,
+    /// because all connections together have queued too much.
+    pub(super) fn is_throttled(&self) -> bool {
+        !self.runs.is_empty() && self.shared.budget.is_crowded()
+    }
+
     /// Queues a command, or one part of a split command. The reply goes to `slot`.
     pub(super) fn enqueue(&mut self, slot: u64, mut item: Box<Item>) {
         let number = if self.shared.mode.sends_by_key() {
@@ -340,7 +366,8 @@ impl Connection {
             let items = &mut items.map(|item| &item.bytes[..]);
             let request = executor.request(chain, options, items, scripts, &mut self.runs.stamps);
             self.runs.share_first(number, &request.bytes);
-            let result = executor.submit(request);
+            let is_lone = self.runs.len() == 1 && self.reader.waiting() == 0;
+            let result = executor.submit(request, Some(Sender { client: &self.client, is_lone }));
             let blocking = self.blocking.as_ref().filter(|_| run.is_persistent);
             let abandoned = blocking.map(|blocking| blocking.abandoned(deadline));
             self.running.push_operation(Box::pin(async move {

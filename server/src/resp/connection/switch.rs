@@ -7,9 +7,9 @@
 
 use super::{Connection, Finished};
 use crate::address::Address;
-use crate::resp::ClientAddresses;
 use crate::resp::topic::Topic;
 use crate::resp::words::pattern;
+use crate::resp::{ClientAddresses, Unready};
 use chainring_commands::Reply;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -60,6 +60,7 @@ impl Connection {
 
     fn watch_from(&mut self, before: BTreeSet<u32>) {
         let (service, local) = (Arc::clone(&self.service), self.client.local);
+        let mode = self.shared.mode.clone();
         self.awaits_switch = true;
         self.running.push(Box::pin(async move {
             let mut gone = before.clone();
@@ -70,7 +71,8 @@ impl Connection {
             let ClientAddresses { own, others } = service.doors();
             let own = service.announced(None).or(own.map(Address::from));
             let own = own.filter(Address::is_specified).unwrap_or_else(|| local.into());
-            let is_well = 2 * gone.len() <= others.len() && !service.is_cut_off();
+            let serves = mode.unready(&*service).is_none_or(Unready::is_last_resort);
+            let is_well = 2 * gone.len() <= others.len() && serves;
             let has_left = |node: &u32| is_well && gone.contains(node) && !before.contains(node);
             let left = others.iter().filter(|(node, _)| has_left(node));
             let previous =

@@ -33,7 +33,7 @@ pub(in crate::resp) struct Census {
 #[derive(Default)]
 struct State {
     /// The response channel of each subscriber-count query that this node has sent, by query id.
-    asked: HashMap<u64, mpsc::UnboundedSender<Vec<u64>>>,
+    asked: HashMap<u64, mpsc::Sender<Vec<u64>>>,
     /// Other nodes' unanswered subscriber-count queries. `bytes` is their total size.
     questions: Vec<(u64, Topic, Vec<Vec<u8>>)>,
     bytes: usize,
@@ -46,7 +46,7 @@ impl Census {
         match decoded {
             Ok(Signal::Counts { number, counts }) => {
                 // The client that requested the counts may have disconnected.
-                let _ = state.asked.get(&number).map(|answers| answers.send(counts));
+                let _ = state.asked.get(&number).map(|answers| answers.try_send(counts));
             }
             Ok(Signal::Question { number, is_sharded, channels })
                 if !state.asked.contains_key(&number) && state.bytes < WAITING_BYTES =>
@@ -60,9 +60,11 @@ impl Census {
         }
     }
 
-    /// Registers a query of this node. Returns its number, and the channel for the responses.
-    pub fn begin(&self) -> (u64, mpsc::UnboundedReceiver<Vec<u64>>) {
-        let (number, (sender, answers)) = (fastrand::u64(..), mpsc::unbounded_channel());
+    /// Registers a query of this node. Returns its number, and the channel for the responses of
+    /// so many members.
+    pub fn begin(&self, members: usize) -> (u64, mpsc::Receiver<Vec<u64>>) {
+        let number = fastrand::u64(..);
+        let (sender, answers) = mpsc::channel(members.max(1));
         let asked = &mut self.state().asked;
         asked.retain(|_, answers| !answers.is_closed());
         asked.insert(number, sender);

@@ -169,9 +169,9 @@ impl Subscribers {
             .sum::<usize>()
     }
 
-    /// Counts the patterns that have a subscriber at this node.
-    pub fn patterns_here(&self) -> usize {
-        lock(&self.state).here.of(Topic::Pattern).len()
+    /// Returns the channels or patterns that have a subscriber at this node.
+    pub fn names_here(&self, topic: Topic) -> BTreeSet<Vec<u8>> {
+        lock(&self.state).here.of(topic).map(|it| Vec::from(it.0)).collect()
     }
 
     /// Returns the channels or patterns that have a subscriber at any node.

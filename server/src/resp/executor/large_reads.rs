@@ -4,9 +4,9 @@
 //! to a replica like any other.
 
 use super::{Executor, Request, lacks_time};
-use crate::resp::Failure;
 use crate::resp::backend::{ReadSnapshot, RunResult, TooOld, encoded};
 use crate::tasks::spawn_blocking;
+use chainring_commands::internal::refusal;
 use chainring_commands::{Answer, Answers, RunWriter};
 use chainring_model::chain::Reads;
 use chainring_model::chain::snapshot::BeforeWrite;
@@ -16,6 +16,9 @@ use tokio::task::JoinError;
 
 /// How long a read waits for the node's replica to catch up.
 const CATCH_UP: Duration = Duration::from_secs(2);
+
+const OVERWRITTEN: &str = "TRYAGAIN too much data was overwritten while this long read ran: read \
+    less at once, or raise `memory` in [limits]";
 
 impl Executor {
     /// Executes a request that was too large to be brief. `turn` is kept for as long as a snapshot
@@ -39,21 +42,15 @@ impl Executor {
             let answers;
             (answers, turn) = match read.await.map_err(JoinError::try_into_panic) {
                 Ok(done) => done,
-                Err(Ok(why)) if why.is::<TooOld>() => {
-                    warn!(
-                        "a long read got TRYAGAIN, because too much data was overwritten while it \
-                         ran: read less at once, or raise `memory` in [limits]"
-                    );
-                    return Err(Failure::Unavailable);
-                }
+                Err(Ok(why)) if why.is::<TooOld>() => return Ok(refusal(OVERWRITTEN).into()),
                 // If the store has failed, the replica must meet that too, and end the node.
-                Err(_) => return self.submit(request).await,
+                Err(_) => return self.submit(request, None).await,
             };
             if !lacks_time(&answers) {
                 return Ok(answers);
             }
         }
-        let result = self.submit(request).await;
+        let result = self.submit(request, None).await;
         drop(turn);
         result
     }

@@ -1,5 +1,7 @@
 //! Asks the chains which keys they own, and runs the [mover] of this node's chain.
 
+mod check;
+
 use super::{Executor, RunOptions};
 use crate::mutex::lock;
 use crate::resp::backend::encoded;
@@ -7,6 +9,7 @@ use chainring_commands::move_state::step::{Report, Step};
 use chainring_commands::move_state::{Role, Status};
 use chainring_commands::{Answer, Answers, mover};
 use chainring_model::chain::Reads;
+use check::Check;
 use futures_util::future::{join, join_all};
 use std::sync::Mutex;
 use std::time::Duration;
@@ -41,6 +44,7 @@ pub(super) struct Chains {
     statuses: watch::Sender<Option<Vec<Option<Status>>>>,
     /// The chains whose functions or `notify-keyspace-events` differ from those of chain 0.
     differing: Mutex<Vec<u32>>,
+    check: Check,
 }
 
 /// Follows a source until the target has each key once.
@@ -69,7 +73,45 @@ impl FirstCopy {
     }
 }
 
+/// Describes the part of a chain in a move that takes keys from it.
+fn progress(own: &Status, all: &[Option<Status>]) -> Option<String> {
+    let chain = own.ownership.chain + 1;
+    match &own.ownership.role {
+        Role::Sending(plan) if !plan.copies() => {
+            Some(format!("checking a move of {} from chain {chain}", plan.keys))
+        }
+        Role::Sending(plan) | Role::Sealed(plan, _) => {
+            let target = all.get(plan.target as usize).and_then(Option::as_ref);
+            let target = target.filter(|it| it.ownership.is_in(plan.number()));
+            Some(format!(
+                "moving {} from chain {chain} to chain {}: {} of {}{} keys copied",
+                plan.keys,
+                plan.target + 1,
+                target.map_or(0, |it| it.progress.foreign_keys()),
+                if own.progress.walk.is_done() { "about " } else { "at least " },
+                own.progress.found
+            ))
+        }
+        Role::Erasing(Some(_)) => Some(format!(
+            "chain {chain} is erasing its copies of moved keys: {} left",
+            own.progress.foreign_keys()
+        )),
+        Role::Idle | Role::Receiving(_) | Role::Erasing(None) | Role::Closed => None,
+    }
+}
+
 impl Executor {
+    /// Notes a client's command, for `chains move --check`.
+    #[inline]
+    pub(in crate::resp) fn note_command(&self, item: &[u8]) {
+        self.0.chains.check.note(item);
+    }
+
+    /// Returns how many commands have used the keys of a move while it was checked.
+    pub(in crate::resp) fn checked_commands(&self) -> u64 {
+        self.0.chains.check.commands()
+    }
+
     /// Has a chain take a step. Returns `None` if the outcome is unknown.
     pub(in crate::resp) async fn step(&self, chain: u32, step: &Step) -> Option<Report> {
         ((chain as usize) < self.node().count() && self.level().moves_keys()).then_some(())?;
@@ -132,6 +174,10 @@ impl Executor {
             let is_quick = self.node().is_head() && all.iter().flatten().any(is_busy);
             let own = all.get(self.node().own_chain()).and_then(Option::as_ref);
             self.report(&all, own.is_some_and(|own| copy.is_outrun(own)));
+            self.node().report_move(
+                own.filter(|_| self.node().is_head()).and_then(|own| progress(own, &all)),
+            );
+            self.0.chains.check.follow(&all);
             self.0.chains.statuses.send_replace(Some(all));
             sleep(if is_quick { QUICK_POLL } else { POLL }).await;
         }

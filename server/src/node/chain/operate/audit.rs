@@ -3,6 +3,8 @@
 //! snapshot on a separate thread.
 
 use super::digests::{BUCKETS, Range};
+use super::lineage::Lineage;
+use crate::internal::DATA_DIFFERS;
 use crate::node::chain::ChainProtocol;
 use crate::node::chain::observe::Snapshot;
 use crate::node::observe::ActorStatus;
@@ -39,6 +41,9 @@ const MAX_ROUND: Duration = Duration::from_secs(10);
 /// the comparison.
 const ROUNDS_TO_CLEAR: u8 = 5;
 
+/// How many rounds wait for a member to announce its lineage, which an earlier release never does.
+const ROUNDS_TO_WAIT: u8 = 3;
+
 /// The packet type of a node's rollback detector, whose address also receives audit messages.
 type NodePacket = Packet<witness::Msg>;
 
@@ -47,6 +52,11 @@ struct Audit<'a> {
     replica: &'a ActorStatus<ChainProtocol>,
     link: AuditLink<Msg>,
     state: AuditorState,
+    lineage: Lineage,
+    /// The rounds that were put off in a row, because a member had not announced its lineage.
+    put_off: u8,
+    /// The key after which such a round would have begun.
+    resumes_after: Option<Key>,
     /// The view and key range of the current round.
     round: Option<(View, Range)>,
     /// Number of further rounds in which replicas must agree on a key range that had a mismatch,
@@ -63,8 +73,18 @@ pub(super) async fn run(
     replica: &ActorStatus<ChainProtocol>,
     link: AuditLink<Msg>,
 ) -> std::convert::Infallible {
-    let (state, answered) = Default::default();
-    let mut audit = Audit { node, replica, link, state, round: None, disputed: 0, answered };
+    let mut audit = Audit {
+        node,
+        replica,
+        link,
+        state: AuditorState::default(),
+        lineage: Lineage::open(node),
+        put_off: 0,
+        resumes_after: None,
+        round: None,
+        disputed: 0,
+        answered: Default::default(),
+    };
     let mut rounds = interval(ROUND);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut next = Instant::now();
@@ -72,6 +92,7 @@ pub(super) async fn run(
         tokio::select! {
             _ = rounds.tick() => {
                 audit.answered = Default::default();
+                audit.lineage.update(node, replica).await;
                 if Instant::now() >= next {
                     let took = audit.next_round().await.unwrap_or_default();
                     let length = MAX_ROUND.min(took * CPU_TIME_FACTOR);
@@ -87,12 +108,18 @@ impl Audit<'_> {
     /// Ends the current round, and starts another if there are other members. Returns the CPU time
     /// spent reading the new range.
     async fn next_round(&mut self) -> Option<Duration> {
-        let after = self.end_round();
+        let after = self.end_round().or(self.resumes_after.take());
         let snapshot = self.snapshot().await?;
         let own = self.replica.config.id;
         let others: Vec<_> = snapshot.view.chain.iter().copied().filter(|it| *it != own).collect();
         let (view, number) = (snapshot.view.clone(), getrandom::u64().ok()?);
         if others.is_empty() {
+            return None;
+        }
+        let (copies, is_known) = self.lineage.copies(self.node, view.epoch, &others);
+        self.put_off = if is_known { 0 } else { self.put_off.saturating_add(1) };
+        if (1..=ROUNDS_TO_WAIT).contains(&self.put_off) {
+            self.resumes_after = after;
             return None;
         }
         let read = move || {
@@ -109,6 +136,7 @@ impl Audit<'_> {
             self.send(*other, Extension::AuditQuestion { epoch, round, committed, after, upto });
         }
         self.deliver(own, audit::Msg::Round { number, others, digests });
+        self.deliver(own, copies);
         self.round = Some((view, range));
         Some(took)
     }
@@ -128,7 +156,9 @@ impl Audit<'_> {
             error!("{}", dispute());
         }
         self.replica.show_dispute(is_disputed);
-        let (_, range) = round?;
+        let (view, range) = round?;
+        let ends = [range.after.is_none(), range.upto.is_none()];
+        self.lineage.on_round(view.epoch, ends, &self.state);
         if is_disputed { range.after } else { range.upto }
     }
 
@@ -209,7 +239,7 @@ fn cpu_time() -> Duration {
 
 fn dispute() -> String {
     format!(
-        "its data differs from that of another member, and the chain cannot tell which is right, \
+        "its {DATA_DIFFERS} another member, and the chain cannot tell which is right, \
          or cannot repair it. Compare the nodes' answers with `read-policy eventual`; then \
          rewrite the keys that differ, or stop the wrong node and replace it (`{} join`)",
         me()
@@ -235,7 +265,7 @@ pub(super) fn health(node: &Context<ChainProtocol>, health: &mut NodeHealth) {
             "It does a full resync by itself".to_string()
         };
         health.problems.push(format!(
-            "its data differs from that of the other members, so its replica does not serve. {next}"
+            "its {DATA_DIFFERS} the other members, so its replica does not serve. {next}"
         ));
     } else if status.resyncs > 0 {
         health.warnings.push(

@@ -3,10 +3,10 @@
 use crate::config::NodeConfig;
 use crate::mutex::lock;
 use crate::node::chain::ChainProtocol;
-use crate::node::operate::Context;
+use crate::node::operate::{Context, Notice};
 use crate::node::protocol::Role;
 use crate::node::session::batches::gather;
-use crate::resp::{Backend, BackupSnapshot, Events, Executor, ReadSnapshot};
+use crate::resp::{Backend, BackupSnapshot, Events, Executor, Peer, ReadSnapshot, Unready};
 use crate::tasks::SpawnBoxed;
 use chainring_commands::internal::cold;
 use chainring_commands::limits::Limits;
@@ -49,6 +49,7 @@ struct Node {
 pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<()>) -> Executor {
     let (queues, mut batchers): (_, Vec<_>) = (context.clients.iter())
         .map(|client| {
+            #[expect(clippy::disallowed_methods, reason = "each run has a share of the admission")]
             let (runs, gathered) = mpsc::unbounded_channel();
             (
                 runs,
@@ -79,6 +80,7 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     let executor = Executor::new(node.clone(), queues, Arc::clone(&events));
     _ = context.inputs.receivers.set(events.receivers());
     tasks.spawn_boxed(sweep(node.clone(), executor.clone(), was_large));
+    tasks.spawn_boxed(announce_commits(node.clone(), executor.clone()));
     tasks.spawn_boxed(executor.clone().answer_census());
     tasks.spawn_boxed(executor.clone().watch_chains());
     tasks.spawn_boxed(async move {
@@ -95,6 +97,15 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
         }
     });
     executor
+}
+
+/// In cluster mode, tells the other nodes this one's commit index, for their `CLUSTER SHARDS`.
+async fn announce_commits(node: Node, executor: Executor) {
+    loop {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let committed = executor.is_in_cluster_mode().then(|| node.committed());
+        node.context.announce(Notice::Committed, committed);
+    }
 }
 
 /// Deletes expired keys through ordinary write requests while this node is the chain's head. It is
@@ -159,6 +170,10 @@ impl Backend for Node {
         *lock(&self.context.of_chains) = [problems, warnings];
     }
 
+    fn report_move(&self, progress: Option<String>) {
+        *lock(&self.context.moving) = progress;
+    }
+
     fn out_of_contact(&self) -> std::collections::BTreeSet<u32> {
         self.context.reach().out_of_contact.clone()
     }
@@ -173,6 +188,30 @@ impl Backend for Node {
 
     fn own_chain(&self) -> usize {
         self.own()
+    }
+
+    fn deadline(&self) -> Duration {
+        self.context.clients[0].deadline()
+    }
+
+    fn round_trip(&self) -> Duration {
+        self.context.clients[0].round_trip()
+    }
+
+    fn unready(&self) -> Option<Unready> {
+        self.context.unready()
+    }
+
+    fn peers(&self) -> BTreeMap<u32, Peer> {
+        self.context.peers()
+    }
+
+    fn zone(&self) -> Option<String> {
+        self.context.members.zone(self.context.node.id)
+    }
+
+    fn committed(&self) -> u64 {
+        self.context.registry.with_role(Role::Replica).map(|it| it.status().committed).sum()
     }
 
     fn disk_room(&self) -> u64 {

@@ -1,7 +1,7 @@
 //! Handles an operator's request that a node leave or rejoin its chain.
 
 use crate::node::chain::ChainProtocol;
-use crate::node::operate::Context;
+use crate::node::operate::{Context, Operate};
 use crate::node::protocol::Role;
 use crate::status::{NodeHealth, me};
 use chainring_model::chain;
@@ -31,7 +31,7 @@ pub(super) fn order(node: &Context<ChainProtocol>, wanted: bool) -> Result<(), S
 
 /// Adds a warning to `health` if the node was told to leave.
 pub(super) fn health(node: &Context<ChainProtocol>, health: &mut NodeHealth) {
-    health.is_leaving = node.registry.with_role(Role::Replica).any(|it| it.status().is_leaving);
+    health.is_leaving = ChainProtocol::is_leaving(node);
     if health.is_leaving {
         let (me, id) = (me(), node.node.id);
         let view = node.registry.with_role(Role::Replica).next().and_then(|actor| actor.view());

@@ -47,7 +47,8 @@ impl Field {
 pub(super) const FIELDS: &[Field] = &[
     field("uptime_in_seconds", Number, "chainring_uptime_seconds")
         .help("Time since the node began to serve."),
-    field("ready", Yes, "chainring_in_contact").help("Whether the node reaches a majority."),
+    field("ready", Yes, "chainring_ready").help("Whether the node is ready for clients."),
+    field("in_contact", Yes, "chainring_in_contact").help("Whether the node reaches a majority."),
     field("problems", Any, "chainring_has_problems").help("Whether INFO lists a problem."),
     field("warnings", Any, "chainring_has_warnings").help("Whether INFO lists a warning."),
     field("settings_differ", Any, "chainring_settings_differ")

@@ -71,12 +71,12 @@ function chainPicture(chain, nodes, isOneOfSeveral) {
     const [received, own] = [node.live.received, node.live.committed].map(number);
     // Answers are of different moments, so only a node outside the chain is compared with others.
     node.lag = own === undefined ? undefined : (isMember ? received : committed) - own;
-    const lines = [`index ${whole(own)}`, `lag ${whole(node.lag)}`];
+    const lines = [`committed ${whole(own)}`, `lag ${whole(node.lag)}`];
     const isBusy = !isMember || node.live.lease === "no";
     describe(node, { isMember, role: node.live.chain_role ?? NONE, isBusy, lines });
   }
   const name = isOneOfSeveral ? `chain ${chain} · ` : "";
-  const title = `${name}view ${view.epoch ?? NONE} · ${plural(members.length, "copy", "copies")}`;
+  const title = `${name}epoch ${view.epoch ?? NONE} · ${plural(members.length, "copy", "copies")}`;
   return drawChain({ title, nodes, members, isCommitting: performance.now() - at < 1000 });
 }
 
@@ -95,7 +95,7 @@ function ringPicture({ nodes, owners }) {
   }
   const isStable = view.members === view.next_members;
   const subtitle = isStable ? plural(members.length, "member", "members") : "moving data";
-  return drawRing({ title: `view ${view.epoch ?? NONE}`, subtitle, nodes, owners });
+  return drawRing({ title: `epoch ${view.epoch ?? NONE}`, subtitle, nodes, owners });
 }
 
 const TILES = [
@@ -135,6 +135,7 @@ function table({ protocol, nodes }) {
   const columns = [
     ["Node", (node) => html("span", { class: "dot" }, pageOf(node, `node ${node.id}`))],
     ["Role", (node) => node.role],
+    ...(nodes.some((node) => node.fields.zone) ? [["Zone", (node) => node.fields.zone || NONE]] : []),
     ["Commands/s", field("commands_per_second", whole)],
     ["p99", field("p99_us", micros)],
     ["Sync p99", field("sync_p99_us", micros)],
@@ -175,6 +176,7 @@ function notes(nodes) {
   return nodes.flatMap((node) => [
     ...note(node, "down", node.live.problems),
     ...note(node, "busy", node.live.warnings),
+    ...note(node, "up", node.live.move),
   ]);
 }
 
@@ -186,7 +188,7 @@ function viewEntry({ chain, epoch, at_ms, words }, isOneOfSeveral) {
     "li",
     {},
     html("time", { datetime: at.toISOString(), title: at.toLocaleString() }, when),
-    html("b", {}, `${isOneOfSeveral ? `chain ${chain}, ` : ""}view ${epoch}`),
+    html("b", {}, `${isOneOfSeveral ? `chain ${chain}, ` : ""}epoch ${epoch}`),
     html("p", {}, words),
   );
 }

@@ -7,7 +7,7 @@ use super::unknown_sizes::UnknownSizes;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
-use crate::resp::{Backend, Executor, Position, Registers, Stored};
+use crate::resp::{Backend, Executor, Peer, Position, Registers, Stored, Unready};
 use crate::tasks::SpawnBoxed;
 use chainring_commands::Level;
 use chainring_commands::limits::Limits;
@@ -17,6 +17,7 @@ use chainring_model::kv::Key;
 use chainring_model::ring::encoding::Message;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -35,7 +36,9 @@ struct Node {
 
 /// Starts the tasks that batch client commands and delete expired keys.
 pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()>) -> Executor {
+    #[expect(clippy::disallowed_methods, reason = "each run has a share of the admission")]
     let (runs, gathered) = mpsc::unbounded_channel();
+    #[expect(clippy::disallowed_methods, reason = "its runs still have that share")]
     let (keyless, of_keyless) = mpsc::unbounded_channel();
     tasks.spawn_boxed(super::keyless::execute_all(Arc::clone(&context.inputs), of_keyless));
     context.inputs.sizes.get_or_init(|| Arc::clone(context.registry.sizes()));
@@ -86,6 +89,26 @@ impl Backend for Node {
 
     fn limits(&self) -> Limits {
         self.context.limits()
+    }
+
+    fn deadline(&self) -> Duration {
+        self.context.clients[0].deadline()
+    }
+
+    fn round_trip(&self) -> Duration {
+        self.context.clients[0].round_trip()
+    }
+
+    fn unready(&self) -> Option<Unready> {
+        self.context.unready()
+    }
+
+    fn peers(&self) -> BTreeMap<u32, Peer> {
+        self.context.peers()
+    }
+
+    fn zone(&self) -> Option<String> {
+        self.context.members.zone(self.context.node.id)
     }
 
     fn disk_room(&self) -> u64 {

@@ -32,7 +32,7 @@ impl Executor {
     ) -> Result<Vec<u64>, Failure> {
         // The responses arrive through the log, so only a chain member receives them.
         self.node().follows(0).ok_or(Failure::Unavailable)?;
-        let (number, mut answers) = self.events().census.begin();
+        let (number, mut answers) = self.events().census.begin(self.node().members());
         let is_sharded = topic == Topic::Shard;
         self.signal(&Signal::Question { number, is_sharded, channels: channels.to_vec() }).await?;
         let (mut sums, mut answered) = (self.subscribers_here(topic, channels), 1);
