@@ -443,3 +443,30 @@ fn a_chain_is_recovered_from_an_old_view_while_others_know_more_or_are_down() {
     });
     assert_eq!(ask(&cluster, 2, &format!("GET {key}")), "old");
 }
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_check_says_what_it_has_seen_and_status_shows_it() {
+    let (cluster, stop) = (grown(1), AtomicBool::new(false));
+    fill(&cluster, "a*:", 50);
+    fill(&cluster, "ab:", 7);
+    let check =
+        |keys| cluster.operate(&format!("chains move --to 2 {keys} --check --watch 3")).unwrap();
+    std::thread::scope(|scope| {
+        let _stop = Stop(&stop);
+        scope.spawn(|| {
+            while !stop.load(Relaxed) {
+                ask(&cluster, 0, "GET a*:1");
+                std::thread::sleep(Duration::from_millis(10));
+            }
+        });
+        let used = check("--prefix a*:");
+        assert!(used.contains("has 50 keys") && !used.contains("warning"), "{used}");
+        let typo = check("--prefix a+:");
+        assert!(typo.contains("check the spelling") && typo.contains("about 0 commands"), "{typo}");
+    });
+    cluster.move_keys(2, "--slots 0-99,200-299 --slots 400");
+    assert_eq!(cluster.chains().map.rules().len(), 3);
+    cluster.begin_move(0, "1 2 -1 a 0 16383 SAFE 120000");
+    eventually("status shows the move", || cluster.words().contains("from chain 1 to chain 2"));
+}

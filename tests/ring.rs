@@ -2,6 +2,7 @@
 
 mod deletes;
 mod groups;
+mod health;
 mod survivors;
 
 use crate::harness::{Cluster, Protocol, Setup, Stop, answer, chainring, eventually, output, run};

@@ -1,7 +1,8 @@
 //! Nodes in zones, of which any one may be lost.
 
-use crate::harness::{Cluster, Protocol, Setup, answer, eventually};
+use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
 use redis::Commands;
+use std::collections::BTreeSet;
 
 const KEYS: u32 = 200;
 
@@ -78,4 +79,42 @@ fn a_zone_is_refused_until_all_nodes_have_agreed_on_their_level() {
     let mut cluster = Cluster::create(Setup::default());
     (0..2).for_each(|node| cluster.restart(node));
     assert!(cluster.operate("move 1 --zone a").unwrap_err().contains("feature level 3"));
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn status_shows_the_zones_and_a_capital_letter_makes_no_new_one() {
+    let cluster = Cluster::made(&["--nodes", "3", "--zones", "2"]);
+    cluster.until_newest_level();
+    assert!(cluster.words().contains("zones: zone-1 has nodes 1"), "{}", cluster.words());
+    let refused = cluster.operate("move 3 --zone Zone-1").unwrap_err();
+    assert!(refused.contains("differs from the zone zone-1 only in case"), "{refused}");
+}
+
+#[test]
+fn plan_spreads_each_chain_and_its_coordinators_over_the_machines() {
+    for (hosts, each, chains) in [(3, 2, 1), (3, 3, 3), (3, 4, 3), (4, 3, 4), (5, 2, 3)] {
+        let hosts = String::from_iter((1..=hosts).map(|it| format!(" --host 10.0.0.{it}")));
+        let line = format!("plan chain --nodes-per-host {each} --chains {chains}{hosts}");
+        let text = String::from_utf8(run(&Vec::from_iter(line.split(' '))).stdout).unwrap();
+        let file = chainring::config::Cluster::parse(&text).unwrap();
+        for chain in file.chains() {
+            let deciding = file.nodes_of(chain).filter(|node| node.coordinator.is_some());
+            assert_eq!(BTreeSet::from_iter(deciding.map(|it| it.udp.ip())).len(), 3, "{line}");
+        }
+        assert_eq!(text.matches("zone = \"10.0.0.1\"").count(), each, "{line}");
+    }
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn status_names_a_machine_that_has_two_of_three_nodes() {
+    fn spread(file: &std::path::Path) {
+        let text = std::fs::read_to_string(file).unwrap();
+        std::fs::write(file, text.replacen("udp = \"127.0.0.1", "udp = \"127.0.0.2", 1)).unwrap();
+    }
+    let cluster = Cluster::set_up(Setup { before_start: Some(spread), ..Setup::default() });
+    eventually("status names it", || {
+        cluster.words().contains("without the machine 127.0.0.1, chain 1 has no majority")
+    });
 }

@@ -1,5 +1,6 @@
 //! `chainring chains`: lists a cluster's chains, adds and removes one, and moves keys.
 
+mod check;
 mod list;
 mod moving;
 mod removal;
@@ -10,7 +11,9 @@ use crate::cli::common::machines::{Machines, on_this_machine};
 use crate::cli::common::members::{Change, spread};
 use crate::cli::common::newcomer::add_chain;
 use crate::cli::common::{Where, plan};
+use crate::cli::common::{file::quoted, zones};
 use crate::cli::me;
+use chainring::config::Tuning;
 use chainring::config::{Cluster, Protocol};
 use clap::{Args, Subcommand};
 use std::process::ExitCode;
@@ -77,7 +80,7 @@ fn add(args: &AddArgs) -> Result<(), String> {
     let file = &args.cluster.file();
     let change = Change::begin(file)?;
     check_running(&change.cluster)?;
-    let given = if args.machines.is_empty() { Vec::new() } else { args.machines.nodes(1)? };
+    let given = if args.machines.is_empty() { Vec::new() } else { args.machines.nodes(1, 1)? };
     let count = if given.is_empty() { args.nodes.unwrap_or(3) as usize } else { given.len() };
     let coordinators = args.coordinators.as_ref().and_then(|number| number.parse().ok());
     let coordinators = coordinators.unwrap_or(if count < 3 { 1 } else { 3 });
@@ -87,14 +90,16 @@ fn add(args: &AddArgs) -> Result<(), String> {
         ));
     }
     let (is_local, given) = (given.is_empty(), given.into_iter().map(|(_, addresses)| addresses));
-    let addresses = match is_local {
+    let mut addresses: Vec<_> = match is_local {
         true => on_this_machine(&change.cluster, args.machines.zones_of(count)?)?,
         false => given.collect(),
     };
+    let tuning = Tuning::parse(&change.text).map_err(|error| error.to_string())?;
+    addresses.iter_mut().try_for_each(|it| zones::fit(it, None, (&change.cluster, &tuning)))?;
     let text = add_chain(file, &change.text, addresses, coordinators, is_local)?;
     let told = change.commit(&text)?;
     let cluster = Cluster::parse(&text).map_err(|error| error.to_string())?;
-    let (chain, me, file) = (cluster.chains().count() as u32, me(), file.display());
+    let (chain, me, file) = (cluster.chains().count() as u32, me(), quoted(file));
     say!("Chain {chain} is in {file}. It has no keys yet.\n{}", spread(told));
     plan::copies(&cluster).iter().for_each(|note| say!("note: {note}"));
     say!(

@@ -96,6 +96,9 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
     let mut simulation = network.map(|it| Simulation::start(it, &args.dir)).transpose()?;
     let mut processes = Processes::new(&args.dir, how);
     let nodes = start(&mut processes, nodes)?;
+    let id_of =
+        |node: &&NodeConfig| Some(format!("{} (node {})", processes.child(node.id)?.id(), node.id));
+    let ids = Vec::from_iter(nodes.iter().filter_map(id_of));
     let page = page(&cluster, nodes[0], &processes);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot wait for signals: {error}"))?;
@@ -114,6 +117,7 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
         page.into_iter().for_each(tell::say);
         network.iter().for_each(|it| tell::say(format_args!("simulated network: {it}")));
         tell::say(format_args!("data in {}; Ctrl-C stops the cluster", args.dir.display()));
+        tell::say(format_args!("process ids: {}", ids.join(", ")));
         let mut look = tokio::time::interval(Duration::from_millis(100));
         loop {
             tokio::select! {
@@ -130,7 +134,7 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
                     "node {id} exited ({status}); restart it with `{} node --config {} --id \
                      {id}`, and stop it separately afterwards",
                     crate::cli::me(),
-                    args.dir.join(CLUSTER_FILE).display()
+                    crate::cli::common::file::quoted(&args.dir.join(CLUSTER_FILE))
                 ));
             }
             if processes.is_empty() {
@@ -198,7 +202,7 @@ fn with_stores<'a>(cluster: &'a Cluster, dir: &Path) -> Result<Vec<&'a NodeConfi
             node.directory(dir).display(),
             crate::cli::me(),
             node.id,
-            dir.join(CLUSTER_FILE).display()
+            crate::cli::common::file::quoted(&dir.join(CLUSTER_FILE))
         );
     }
     Ok(here)

@@ -3,6 +3,7 @@
 pub mod addresses;
 pub mod arguments;
 pub mod chains;
+pub mod claims;
 pub mod directories;
 pub mod failure;
 pub mod file;
@@ -23,6 +24,7 @@ pub mod secret;
 pub mod source;
 pub mod unoptimized;
 pub mod way;
+pub mod zones;
 
 pub use chainring_tools::{archive, export as keys, pages, plural};
 

@@ -20,8 +20,9 @@ mod target;
 mod writes;
 
 use crate::cli::common::chains;
+use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::keys::DATABASES;
-use crate::cli::common::pages::{PATIENCE, ask, exceeds_limit, page};
+use crate::cli::common::pages::{PATIENCE, ask, knows_functions, page};
 use crate::cli::common::plural::count;
 use crate::cli::common::source::{Source, SourceTls};
 use crate::cli::common::way::explain_read as explain;
@@ -285,7 +286,7 @@ fn import(
         return Ok(ExitCode::SUCCESS);
     }
     let mut writes = Writes::new(cluster, connection);
-    write(backup, contents, &mut writes)?;
+    let claims = write(backup, contents, &mut writes)?;
     let (refused, of) = (writes.refused(), &backup.name);
     let written = contents.keys.saturating_sub(refused);
     say!(
@@ -299,7 +300,7 @@ fn import(
         let were = count(writes.refused_libraries, "library was", "libraries were");
         return Err(were + " refused, and not imported");
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(claims.exit_code(1))
 }
 
 /// Deletes the keys that a log names, since a command such as `INCR` would build on their values.
@@ -319,7 +320,9 @@ fn delete_logged_keys(backup: &mut Backup, target: &mut Target) -> Result<(), St
 }
 
 /// Writes all keys, and then again those that a failure in the cluster has interrupted.
-fn write(backup: &mut Backup, contents: &Contents, writes: &mut Writes) -> Result<(), String> {
+fn write(backup: &mut Backup, contents: &Contents, writes: &mut Writes) -> Result<Claims, String> {
+    const ANSWERED: &str = "the cluster has answered for each key";
+    let mut claims = Claims::declare([ANSWERED]);
     let mut only: Option<BTreeSet<Name>> = None;
     for _ in 0..PASSES {
         let mut progress = Progress::new();
@@ -332,7 +335,9 @@ fn write(backup: &mut Backup, contents: &Contents, writes: &mut Writes) -> Resul
             contents.fitted(command).filter(|_| is_wanted).map_or(Ok(()), |it| writes.take(it))
         })?;
         if only.insert(writes.end_pass()?).is_empty() {
-            return Ok(());
+            let answered = writes.acknowledged + writes.refused();
+            claims.record(ANSWERED, Evidence::of_input(answered, contents.keys));
+            return Ok(claims);
         }
     }
     Err("the cluster keeps failing in the middle of collections, so some are missing: check its \
@@ -343,8 +348,10 @@ fn write(backup: &mut Backup, contents: &Contents, writes: &mut Writes) -> Resul
 fn has_functions(connection: &mut Connection) -> Result<bool, String> {
     let listed = ask::<Vec<Value>>(connection, redis::cmd("FUNCTION").arg("LIST"));
     match listed {
-        // Release 0.1.8 lacks the command.
-        Err(error) if error.code() == Some("ERR") => Ok(exceeds_limit(&error)),
+        // Either the list is too long for a reply, or the cluster lacks the command.
+        Err(error) if error.code() == Some("ERR") => {
+            knows_functions(connection).map_err(|error| explain(&error))
+        }
         listed => listed.map(|all| !all.is_empty()).map_err(|error| explain(&error)),
     }
 }

@@ -3,6 +3,7 @@
 use crate::cli::common::Where;
 use crate::cli::common::members::{Change, fetch, spread};
 use crate::cli::common::newcomer::{Added, Listen, Newcomer};
+use crate::cli::common::{addresses, file::quoted, zones};
 use crate::cli::leave::belong;
 use chainring::address::Address;
 use chainring::config::{NodeConfig, Protocol};
@@ -32,7 +33,7 @@ pub struct JoinArgs {
     #[command(flatten)]
     listen: Listen,
     /// The zone of its machine.
-    #[arg(long)]
+    #[arg(long, value_parser = zones::parse)]
     zone: Option<String>,
     /// Instead of adding a node, bring back this one after `leave`, or cancel its pending `leave`.
     #[arg(long, conflicts_with_all = ["from", "chain", "resp", "udp", "udp_listen", "resp_listen"])]
@@ -48,7 +49,7 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
             "node {id} will be a member. If it has not left yet, it stays; otherwise it \
              fetches its data again, and `{} status --config {}` shows the progress.",
             crate::cli::me(),
-            args.cluster.file().display()
+            quoted(&args.cluster.file())
         );
         return Ok(ExitCode::SUCCESS);
     }
@@ -73,15 +74,16 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
     };
     say!("node {} is in {}, to join {}", node.id, file.display(), cluster.name_of(node.chain));
     say!("{}", spread(told));
-    if args.zone.is_some() && cluster.protocol == Protocol::Ring {
+    let has_zones = cluster.nodes.iter().any(|node| addresses::zone(node).is_some());
+    if (args.zone.is_some() || has_zones) && cluster.protocol == Protocol::Ring {
         say!("First restart the coordinators, one at a time, so that they learn its zone.");
     }
-    say!("Start it: {} node --config {} --id {}", crate::cli::me(), file.display(), node.id);
+    say!("Start it: {} node --config {} --id {}", crate::cli::me(), quoted(file), node.id);
     say!(
         "To undo this before you start it: {} forget {} --config {}",
         crate::cli::me(),
         node.id,
-        file.display()
+        quoted(file)
     );
     Ok(ExitCode::SUCCESS)
 }

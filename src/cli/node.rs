@@ -5,6 +5,7 @@ mod notify;
 mod parent;
 mod refused;
 
+use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::directories;
 use crate::cli::common::file::{self, lock};
 use crate::cli::common::members::Known;
@@ -135,7 +136,7 @@ fn lost(config: &Path, witness: &str, node: &NodeConfig, base: &Path) -> String 
         node.directory(base).display(),
         crate::cli::me(),
         node.id,
-        config.display()
+        crate::cli::common::file::quoted(config)
     )
 }
 
@@ -198,7 +199,7 @@ pub fn run_with(
              {id}`. If it has run before, its disk is lost, and it must not start empty: run `{me} \
              replace {id}`",
             dir.display(),
-            config.display(),
+            crate::cli::common::file::quoted(config),
             id = node.id,
             me = crate::cli::me(),
         ));
@@ -225,6 +226,7 @@ pub fn run_with(
         let mut signals = Signals::new()?;
         let running = tokio::select! {
             running = Node::start_with(&cluster, &tuning, node, &base, options) => running,
+            never = notify::extend_start() => match never {},
             // Startup is crash-safe, so a signal may abandon it at any point.
             signal = signals.end() => {
                 tracing::info!(node = node.id, "{signal}: stopped during startup");
@@ -307,5 +309,5 @@ pub fn replay<T: std::fmt::Display + serde::Serialize>(
     } else {
         say!("{replayed}\nrefinement: not checked, because this build lacks the feature `lab`");
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(Claims::one("the recorded steps replay", Evidence::of(replayed.steps, false)).exit_code(1))
 }

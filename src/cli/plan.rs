@@ -22,7 +22,7 @@ pub struct PlanArgs {
     #[command(flatten)]
     machines: Machines,
     /// Run so many nodes on each machine, on consecutive ports. With three machines and as many
-    /// --chains, each chain has a node on every machine.
+    /// --chains, each chain has a node on every machine. Without --zone, each machine is a zone.
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=100))]
     nodes_per_host: u16,
@@ -69,7 +69,7 @@ pub fn run(args: &PlanArgs) -> Result<ExitCode, String> {
 
 /// The cluster, and the text of its file.
 fn plan(args: &PlanArgs) -> Result<(Cluster, String), String> {
-    let nodes = args.machines.nodes(args.nodes_per_host)?;
+    let nodes = args.machines.nodes(args.nodes_per_host, args.chains.unwrap_or(1))?;
     let plan = Plan {
         protocol: args.protocol.into(),
         replicas: args.replicas,
@@ -95,9 +95,10 @@ fn plan(args: &PlanArgs) -> Result<(Cluster, String), String> {
 
 /// Adds explanatory comments to the file's text.
 fn describe(args: &PlanArgs, text: &str) -> String {
-    let me = crate::cli::me();
+    let me = std::env::args_os().next().unwrap_or_default();
     let me = Path::new(&me).file_name().map_or("chainring".into(), |name| name.to_string_lossy());
-    let nodes = args.machines.nodes(args.nodes_per_host).unwrap_or_default();
+    let nodes =
+        args.machines.nodes(args.nodes_per_host, args.chains.unwrap_or(1)).unwrap_or_default();
     let mut hosts = nodes.iter().map(|(name, _)| name);
     let ports = |first: u16| match args.nodes_per_host {
         1 => first.to_string(),

@@ -5,6 +5,7 @@ use crate::cli::common::chains::allow_zone;
 use crate::cli::common::file::base_of;
 use crate::cli::common::members::{Change, spread};
 use crate::cli::common::newcomer::Listen;
+use crate::cli::common::{addresses, file::quoted, zones};
 use crate::cli::me;
 use chainring::address::Address;
 use chainring::members::Members;
@@ -29,7 +30,7 @@ pub struct MoveArgs {
     #[command(flatten)]
     listen: Listen,
     /// The zone of its machine. The node may keep running.
-    #[arg(long)]
+    #[arg(long, value_parser = zones::parse)]
     zone: Option<String>,
     #[command(flatten)]
     cluster: Where,
@@ -61,6 +62,9 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     new.resp_listen = args.listen.resp_listen.or(new.resp_listen);
     let is_in_place = new == old;
     new.zone = args.zone.clone().or(new.zone);
+    if args.zone.is_some() {
+        zones::fit(&mut new, Some(id), (&change.cluster, &addresses::tuning(&change.cluster)))?;
+    }
     if new.udp != old.udp && change.known.answers(id) {
         return Err(format!("node {id} is running at {}: stop it first", old.udp));
     }
@@ -77,7 +81,7 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     say!("node {id} is at {} for other nodes, and at {} for clients.", new.udp, new.resp);
     say!("{}", spread(told));
     let start = if change.known.answers(id) { "Restart" } else { "Start" };
-    say!("{start} it with this file: {} node --config {} --id {id}", me(), file.display());
+    say!("{start} it with this file: {} node --config {} --id {id}", me(), quoted(file));
     Ok(ExitCode::SUCCESS)
 }
 

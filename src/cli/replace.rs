@@ -3,6 +3,7 @@
 use crate::cli::common::Where;
 use crate::cli::common::members::{Change, fetch, spread};
 use crate::cli::common::newcomer::{Added, Listen, Newcomer};
+use crate::cli::common::{file::quoted, zones};
 use crate::cli::coordinators::{removal, succeed};
 use crate::cli::me;
 use chainring::address::Address;
@@ -30,7 +31,7 @@ pub struct ReplaceArgs {
     #[command(flatten)]
     listen: Listen,
     /// The zone of the new node's machine. [default: that of the lost node]
-    #[arg(long)]
+    #[arg(long, value_parser = zones::parse)]
     zone: Option<String>,
     #[command(flatten)]
     cluster: Where,
@@ -61,7 +62,9 @@ pub fn run(args: &ReplaceArgs) -> Result<ExitCode, String> {
     };
     say!("node {} replaces node {id} in {}.", node.id, file.display());
     say!("{}", spread(told));
-    say!("Start it: {} node --config {} --id {}", me(), file.display(), node.id);
+    let [old, new] = [id, node.id].map(chainring::internal::default_http_port);
+    say!("Unless `http` names a port, its metrics are at port {new}, and no longer at {old}.");
+    say!("Start it: {} node --config {} --id {}", me(), quoted(&file), node.id);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -79,13 +82,15 @@ fn newcomer(
         udp_listen: args.listen.udp_listen.or(old.udp_listen.filter(|_| args.udp.is_none())),
         resp_listen: args.listen.resp_listen.or(old.resp_listen.filter(|_| resp.is_none())),
     };
+    // A zone that is the lost node's machine does not hold for another.
+    let old_zone = old.zone.clone().filter(|_| args.udp.is_none() || !zones::is_its_host(&old));
     let udp = args.udp.clone().or(Some(old.udp));
     Ok(Newcomer {
         chain: None,
         udp,
         resp: resp.or(Some(old.resp)),
         listen,
-        zone: args.zone.clone().or(old.zone),
+        zone: args.zone.clone().or(old_zone),
     })
 }
 

@@ -68,10 +68,14 @@ pub const UNKNOWN: u8 = 3;
 /// How often a cluster is looked at again.
 const AGAIN: Duration = Duration::from_secs(1);
 
+/// How often `--wait` says what it is waiting for.
+const PROGRESS: Duration = Duration::from_secs(5);
+
 /// Prints the status of a cluster; the exit code is the verdict's.
 pub fn run(args: &StatusArgs) -> Result<ExitCode, String> {
     let start = Instant::now();
     let mut known = None;
+    let mut shown = start;
     loop {
         // Reread the file, since nodes may join or be forgotten. If that fails, as while it is
         // being copied, use the previous contents.
@@ -86,7 +90,7 @@ pub fn run(args: &StatusArgs) -> Result<ExitCode, String> {
         };
         let seen = look(&cluster, Some(base_of(&args.cluster.file())), args.json);
         let is_late = start.elapsed() >= Duration::from_secs(args.timeout.into());
-        let Look { state, text, answering } = match seen {
+        let Look { state, verdict, text, answering } = match seen {
             Ok(seen) => seen,
             Err(Failure { cause, why }) => {
                 // Do not retry a wrong password. A certificate error or a connection limit may go
@@ -118,6 +122,9 @@ pub fn run(args: &StatusArgs) -> Result<ExitCode, String> {
             if !args.watch || !is_read {
                 return Ok(state.code());
             }
+        } else if shown.elapsed() >= PROGRESS {
+            shown = Instant::now();
+            tell::complain(format_args!("waiting for {} s: {verdict}", start.elapsed().as_secs()));
         }
         known = Some(cluster);
         std::thread::sleep(AGAIN);

@@ -1,6 +1,7 @@
 //! `chainring verify` and `chainring compact`: work on a backup, or on a node that is stopped.
 
 use crate::cli::common::archive::Archive;
+use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::plural::count;
 use bytesize::ByteSize;
 use chainring::node::stores::{self, History};
@@ -29,9 +30,10 @@ pub fn verify(args: &VerifyArgs) -> Result<ExitCode, String> {
         return verify_node(&args.path);
     }
     let archive = Archive::open(&args.path)?;
-    archive.verify_keys()?;
+    let keys = archive.verify_keys()?;
     say!("{} is intact, and has {}", archive.name, archive.manifest.describe());
-    Ok(ExitCode::SUCCESS)
+    Ok(Claims::one("each key can be read", Evidence::of_input(keys, archive.manifest.keys))
+        .exit_code(1))
 }
 
 fn verify_node(dir: &Path) -> Result<ExitCode, String> {

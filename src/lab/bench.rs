@@ -13,6 +13,7 @@ mod seed;
 mod systems;
 mod turns;
 
+use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::network::NetworkArgs;
 use crate::cli::common::output::{self, File};
 use crate::cli::common::plan::ProtocolName;
@@ -166,7 +167,11 @@ pub fn run(args: &BenchArgs) -> Result<ExitCode, String> {
     match args.preset {
         None => {
             let report = compare(args, watch, dir)?;
-            written.write(&report, || report.page())
+            written.write(&report, || report.page())?;
+            let measured = report.cases.iter().flat_map(|case| &case.rounds).flatten().count();
+            let wanted = args.loads().len() * report.stores.len() * args.rounds as usize;
+            let evidence = Evidence::of(if measured < wanted { 0 } else { measured }, false);
+            Ok(Claims::one("each store was measured in each round", evidence).exit_code(1))
         }
         Some(Preset::Seed) => {
             let size = (args.keys, args.value as usize);
@@ -183,8 +188,8 @@ pub fn run(args: &BenchArgs) -> Result<ExitCode, String> {
         }
         Some(Preset::Failover) => {
             let losses = Losses::run(Duration::from_secs_f64(5.0 * args.seconds), dir)?;
-            let done = written.write(&losses, || Err(NO_PAGE.to_string()));
-            losses.check().and(done)
+            written.write(&losses, || Err(NO_PAGE.to_string()))?;
+            Ok(losses.claims().exit_code(1))
         }
     }
 }

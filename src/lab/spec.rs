@@ -1,5 +1,6 @@
 //! The specifications as models `spec-NAME`, for `chainring check`.
 
+use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::cli::me;
 use crate::lab::long_search;
@@ -42,8 +43,9 @@ fn select(models: &[String]) -> Result<Vec<&'static Specification>, String> {
 
 /// Searches the named specifications, or only lists them.
 pub fn check(models: &[String], list: bool, verbose: bool, json: bool) -> Result<ExitCode, String> {
-    let (mut reports, mut code) = (Vec::new(), ExitCode::SUCCESS);
+    let mut reports = Vec::new();
     let specifications = select(models)?;
+    let mut claims = Claims::declare(specifications.iter().map(|it| it.name()));
     if !list {
         long_search::warn();
     }
@@ -57,8 +59,12 @@ pub fn check(models: &[String], list: bool, verbose: bool, json: bool) -> Result
             let (mut mark, mut details, mut properties) = ("ok", String::new(), Vec::new());
             for (property, failure) in &search.properties {
                 if failure.is_some() {
-                    (mark, code) = ("FAIL", ExitCode::FAILURE);
+                    mark = "FAIL";
                 }
+                claims.record(
+                    specification.name(),
+                    Evidence::of(search.unique_states, failure.is_some()),
+                );
                 if failure.is_some() || verbose {
                     let verdict = failure.as_deref().unwrap_or("ok").replace('\n', "\n        ");
                     details += &format!("\n      {property}: {verdict}");
@@ -85,5 +91,5 @@ pub fn check(models: &[String], list: bool, verbose: bool, json: bool) -> Result
     } else {
         say!("These systems are tiny. `chainring prove` covers every size.");
     }
-    Ok(code)
+    Ok(if list { ExitCode::SUCCESS } else { claims.exit_code(1) })
 }

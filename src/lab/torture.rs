@@ -142,6 +142,10 @@ struct Run {
     replayed: Option<(Replayed, Option<Tally>)>,
     /// What else went wrong.
     complaints: Vec<String>,
+    /// Whether the nodes have recorded their steps.
+    is_traced: bool,
+    /// How many exits of nodes were judged.
+    exits: usize,
 }
 
 /// Tortures a cluster, and judges what its clients saw.
@@ -186,7 +190,7 @@ pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
         say!("again: {}", again(args, seed));
     }
     say!("{verdict}");
-    Ok(if verdict.is_right() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(verdict.claims.exit_code(1))
 }
 
 /// Refuses options that do not go together.
@@ -313,7 +317,18 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
         complaints.push(why);
         None
     });
-    Ok(Run { workloads, seen, histories, acts: nemesis.acts, views, healed, replayed, complaints })
+    Ok(Run {
+        workloads,
+        seen,
+        histories,
+        acts: nemesis.acts,
+        views,
+        healed,
+        replayed,
+        complaints,
+        is_traced: args.replay,
+        exits: nodes.exits,
+    })
 }
 
 /// Waits until a new cluster has raised its feature level, without which it refuses some commands.

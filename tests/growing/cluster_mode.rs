@@ -140,3 +140,21 @@ fn notifications_and_subscribers_add_up_over_the_shards() {
     let everywhere = ask(&cluster, 1, &format!("CHAINRING ALLCHAINS; {count}"));
     assert_eq!(everywhere, "OK; [__keyevent@0__:set 2]");
 }
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_dead_shard_is_failed_and_counts_add_up_over_the_shards() {
+    let mut cluster = two_shards();
+    let _subscriber = subscriber(&cluster, 0, "subscribe news");
+    let channels = [0, 1].map(|node| ask(&cluster, node, "PUBSUB CHANNELS"));
+    assert_eq!(channels.concat().matches("news").count(), 1, "{channels:?}");
+    let counts = [0, 1].map(|node| ask(&cluster, node, "PUBSUB NUMSUB news"));
+    assert_eq!(counts, ["[news 1]", "[news 0]"]);
+    cluster.kill(1);
+    eventually("half of the slots have failed", || {
+        let info = ask(&cluster, 0, "CLUSTER INFO");
+        info.contains("cluster_slots_ok:8192") && info.contains("cluster_slots_fail:8192")
+    });
+    assert_eq!(ask(&cluster, 0, "CLUSTER SHARDS").matches("fail").count(), 1);
+    assert_eq!(ask(&cluster, 0, "CLUSTER NODES").matches("master,fail").count(), 1);
+}

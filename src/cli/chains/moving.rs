@@ -1,5 +1,6 @@
 //! `chainring chains move` and `cancel`.
 
+use super::check;
 use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::moves::{Move, running, settle, status_of_order};
 use crate::cli::common::plural::count;
@@ -27,9 +28,9 @@ pub struct MoveArgs {
     /// Only keys that start with this. It is no pattern.
     #[arg(long, allow_hyphen_values = true)]
     prefix: Option<OsString>,
-    /// Only keys in these of Redis's hash slots.
-    #[arg(long, value_name = "FIRST-LAST", value_parser = slots)]
-    slots: Option<(u16, u16)>,
+    /// Only keys in these of Redis's hash slots. Several ranges move one after the other.
+    #[arg(long, value_name = "FIRST-LAST", value_parser = slots, value_delimiter = ',')]
+    slots: Vec<(u16, u16)>,
     /// All keys.
     #[arg(long, conflicts_with_all = ["db", "prefix", "slots"])]
     all: bool,
@@ -49,7 +50,7 @@ pub struct MoveArgs {
 
 fn slots(text: &str) -> Result<(u16, u16), String> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
-    let slots = first.parse().ok().zip(last.parse().ok());
+    let slots = first.trim().parse().ok().zip(last.trim().parse().ok());
     let slots = slots.filter(|(first, last)| first <= last && *last < SLOTS);
     slots.ok_or_else(|| {
         format!("write a slot or a range, such as 0-8191; the last is {}", SLOTS - 1)
@@ -65,17 +66,35 @@ pub fn run(args: &MoveArgs) -> Result<(), String> {
     if prefix.ends_with(b"*") {
         show!("warning: the `*` is part of the prefix, which is no pattern.\n");
     }
-    let slots = args.slots.unwrap_or(Selection::ALL.slots);
-    let keys = Selection { db: args.db, prefix: prefix.into(), slots };
+    let ranges = if args.slots.is_empty() { &[Selection::ALL.slots] } else { &args.slots[..] };
+    let selection =
+        |slots: &(u16, u16)| Selection { db: args.db, prefix: prefix.into(), slots: *slots };
+    let mut selections = Vec::from_iter(ranges.iter().map(selection));
+    let cluster = args.cluster.read()?;
+    check_gateways(&cluster, args.to)?;
+    // A repeated command goes on with the range that it had reached.
+    let (_, status) = status_of_order(&cluster)?;
+    selections.sort_by_key(|keys| running(&status).is_none_or(|plan| plan.keys != *keys));
+    selections.into_iter().try_for_each(|keys| move_keys(args, &cluster, keys))?;
+    if args.check {
+        say!(
+            "Nothing was moved. A check sees only what clients send meanwhile. After the move, \
+             MSET and the order of a pipeline hold only within each chain, and a backup is of one \
+             moment only for each chain."
+        );
+    }
+    Ok(())
+}
+
+fn move_keys(args: &MoveArgs, cluster: &Cluster, keys: Selection) -> Result<(), String> {
     let (mode, usual) = match (args.check, args.force) {
         (true, _) => (Mode::Check, 10),
         (_, true) => (Mode::Force, 0),
         _ => (Mode::Move, 3),
     };
-    let (cluster, target) = (args.cluster.read()?, args.to - 1);
+    let target = args.to - 1;
     let watch = Duration::from_secs(args.watch.unwrap_or(usual).min(86_400).into());
-    check_gateways(&cluster, args.to)?;
-    let (_, status) = status_of_order(&cluster)?;
+    let (_, status) = status_of_order(cluster)?;
     if let Some(plan) = running(&status).filter(|plan| (&plan.keys, plan.target) != (&keys, target))
     {
         return Err(format!(
@@ -91,18 +110,17 @@ pub fn run(args: &MoveArgs) -> Result<(), String> {
         say!("Chain {} has {keys} already.", args.to);
     }
     for source in sources {
-        carry_out(&cluster, &Move { keys: keys.clone(), source, target, mode, watch })?;
+        let it = Move { keys: keys.clone(), source, target, mode, watch };
+        match mode {
+            Mode::Check => check::run(cluster, &it, &status.map)?,
+            Mode::Move | Mode::Force => carry_out(cluster, &it)?,
+        }
     }
+    settle(cluster)?;
     if mode == Mode::Check {
-        say!(
-            "Nothing was moved. A check sees only what clients send meanwhile. After the move, \
-             MSET and the order of a pipeline hold only within each chain, and a backup is of one \
-             moment only for each chain."
-        );
-        return settle(&cluster);
+        return Ok(());
     }
-    settle(&cluster)?;
-    let (_, status) = chains::status(&cluster).map_err(Refusal::why)?;
+    let (_, status) = chains::status(cluster).map_err(Refusal::why)?;
     match status.map.owners(&keys).into_iter().find(|owner| *owner != target) {
         Some(owner) => Err(format!("another move has taken some keys to chain {}", owner + 1)),
         None => Ok(()),
@@ -113,17 +131,11 @@ pub fn run(args: &MoveArgs) -> Result<(), String> {
 pub(super) fn carry_out(cluster: &Cluster, it: &Move) -> Result<(), String> {
     let (progress, keys, source) = (it.run(cluster)?, &it.keys, it.source + 1);
     it.judge(&progress)?;
-    match it.mode {
-        Mode::Check => say!(
-            "In {} s, chain {source} saw no command that a move of {keys} would split.",
-            it.watch.as_secs()
-        ),
-        Mode::Move | Mode::Force => say!(
-            "Moved {keys} from chain {source} to chain {}: about {}.",
-            it.target + 1,
-            count(progress.found, "key", "keys")
-        ),
-    }
+    say!(
+        "Moved {keys} from chain {source} to chain {}: about {}.",
+        it.target + 1,
+        count(progress.found, "key", "keys")
+    );
     Ok(())
 }
 

@@ -116,6 +116,12 @@ pub fn open_to_all(file: &Path) -> Option<String> {
     })
 }
 
+/// Writes a path as one word of a shell command.
+pub fn quoted(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    shlex::try_quote(&text).map_or_else(|_| text.to_string(), Into::into)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

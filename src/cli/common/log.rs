@@ -9,8 +9,11 @@ use chainring::tell;
 use chainring_tools::subscriber;
 use tracing_subscriber::EnvFilter;
 
-/// What is logged where nothing is asked for: what becomes of each operation is not.
-const USUAL: &str = "info,chainring::operations=off";
+/// What is logged where nothing is asked for.
+const USUAL: &str = "info";
+
+/// The target that logs each operation with its key. It is off unless it is named.
+const OPERATIONS: &str = "chainring::operations";
 
 /// The words for how much is logged.
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
@@ -23,9 +26,9 @@ pub fn init() {
         Some(Ok(filter)) => filter,
         Some(Err(why)) => {
             wrong.push(format!("CHAINRING_LOG: {why}. Using the default: {USUAL}"));
-            EnvFilter::new(USUAL)
+            EnvFilter::new(completed(USUAL))
         }
-        None => EnvFilter::new(USUAL),
+        None => EnvFilter::new(completed(USUAL)),
     };
     let is_json = match asked("CHAINRING_LOG_FORMAT").map(|it| it.to_lowercase()).as_deref() {
         Some("json") => true,
@@ -60,7 +63,12 @@ fn filter(asked: &str) -> Result<EnvFilter, String> {
             ));
         }
     }
-    EnvFilter::try_new(asked).map_err(|error| format!("`{asked}` cannot be read: {error}"))
+    EnvFilter::try_new(completed(asked))
+        .map_err(|error| format!("`{asked}` cannot be read: {error}"))
+}
+
+fn completed(asked: &str) -> String {
+    if asked.contains(OPERATIONS) { asked.to_string() } else { format!("{asked},{OPERATIONS}=off") }
 }
 
 fn is_level(word: &str) -> bool {

@@ -1,5 +1,6 @@
 //! The machines that new nodes run on, as the command line names them.
 
+use super::zones;
 use chainring::address::Address;
 use chainring::config::{Addresses, Cluster};
 use chainring::local::ports::somewhere;
@@ -15,7 +16,7 @@ pub struct Machines {
     #[arg(long = "host", value_name = "HOST", value_parser = host)]
     hosts: Vec<Host>,
     /// The zone of each machine, in the same order. Nodes are then taken from the zones in turn.
-    #[arg(long = "zone", value_name = "ZONE")]
+    #[arg(long = "zone", value_name = "ZONE", value_parser = zones::parse)]
     zones: Vec<String>,
     /// TCP port for Redis clients, on every machine.
     #[arg(long, default_value_t = 6379)]
@@ -78,27 +79,35 @@ impl Machines {
         self.hosts.is_empty()
     }
 
-    /// Lists the nodes, each with the name of its machine. A machine runs `each` nodes, on
-    /// consecutive ports. Each round starts at the next machine, so that heads are spread too.
-    pub fn nodes(&self, each: u16) -> Result<Vec<(String, Addresses)>, String> {
+    /// Lists the nodes of so many chains, each with the name of its machine. A machine runs `each`
+    /// nodes, on consecutive ports, and is then a zone unless zones are given.
+    ///
+    /// The machines take turns, so that each chain is spread as far as it can be. If all chains
+    /// would then start at one machine, each starts at the next, so that heads are spread too.
+    pub fn nodes(&self, each: u16, chains: u32) -> Result<Vec<(String, Addresses)>, String> {
         self.check()?;
         let zones = self.zones_of(self.hosts.len())?;
         let (mut seen, mut hosts) = (BTreeMap::new(), Vec::from_iter(self.hosts.iter().zip(zones)));
         hosts.sort_by_cached_key(|(_, zone)| {
             *seen.entry(zone.clone()).and_modify(|n| *n += 1).or_insert(0)
         });
+        let is_shared = each > 1 && hosts.len() > 1;
+        let rounds_per_chain = u32::from(each) / chains;
         let mut nodes = Vec::new();
         for round in 0..each {
             let ports = [self.udp_port, self.resp_port].map(|port| port.checked_add(round));
             let [Some(udp), Some(resp)] = ports else {
                 return Err("there are not enough ports for all nodes: choose lower ones".into());
             };
-            for (host, zone) in hosts.iter().cycle().skip(round.into()).take(hosts.len()) {
+            let is_aligned = u32::from(each).is_multiple_of(chains);
+            let first = if is_aligned { u32::from(round) / rounds_per_chain } else { 0 };
+            for (host, zone) in hosts.iter().cycle().skip(first as usize).take(hosts.len()) {
                 let at = |port| host.address.clone().with_port(port);
                 let mut addresses = Addresses::new(at(udp), at(resp));
                 [addresses.udp_listen, addresses.resp_listen] =
                     [udp, resp].map(|port| Some(SocketAddr::new(self.listen?, port)));
-                addresses.zone.clone_from(zone);
+                let own_zone = is_shared.then(|| zones::of_host(&host.address));
+                addresses.zone = zone.clone().or(own_zone);
                 nodes.push((host.name.clone(), addresses));
             }
         }
@@ -107,6 +116,7 @@ impl Machines {
 
     /// Returns the zone of each of so many machines.
     pub fn zones_of(&self, count: usize) -> Result<Vec<Option<String>>, String> {
+        self.zones.iter().try_for_each(|zone| zones::check_case(zone, &self.zones))?;
         match self.zones.len() {
             0 => Ok(vec![None; count]),
             given if given == count => Ok(self.zones.iter().cloned().map(Some).collect()),

@@ -164,6 +164,7 @@ impl Newcomer {
         );
         (addresses.udp_listen, addresses.resp_listen) = (udp_listen, resp_listen);
         addresses.zone.clone_from(&self.zone);
+        super::zones::fit(&mut addresses, None, (cluster, tuning))?;
         Ok(addresses)
     }
 }

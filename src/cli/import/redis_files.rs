@@ -187,7 +187,8 @@ fn find_manifest(directory: &Path) -> Result<PathBuf, String> {
         [] => Err(format!(
             "{name} is a directory without a manifest. Name Redis's dump.rdb or its \
              appendonlydir, after `gunzip -r` if that is gzipped. If \
-             it is a node's directory, create a file with `export FILE --store {name}`"
+             it is a node's directory, create a file with `export FILE --store {}`",
+            crate::cli::common::file::quoted(Path::new(&name.to_string()))
         )),
         _ => Err(format!("{name} has the files of several servers: name one *.manifest in it")),
     }

@@ -86,7 +86,12 @@ pub fn run(args: &RestoreArgs) -> Result<ExitCode, String> {
     let keeps_mode = archive.manifest.cluster_mode && (by_slots || chains == had);
     create(&args.dir, (&Plan { cluster_mode: by_slots, ..plan }, chains), keeps_mode, archive)?;
     say!("Restored {description}");
-    say!("Start it with `{} cluster {} --dir {}`.", me(), protocol.name(), args.dir.display());
+    say!(
+        "Start it with `{} cluster {} --dir {}`.",
+        me(),
+        protocol.name(),
+        crate::cli::common::file::quoted(&args.dir)
+    );
     Ok(ExitCode::SUCCESS)
 }
 
@@ -164,11 +169,15 @@ impl Source {
         let marked = marker.set()?;
         let mut writes = Writes::new(cluster.clone(), connection);
         let written = write(&mut self.backup, &self.contents, &mut writes);
-        let written = written.and_then(|()| match (writes.refused(), writes.refused_libraries) {
-            (0, 0) => self.set_notifications(cluster),
-            (0, refused) => Err(count(refused, "library was", "libraries were") + " refused"),
-            (refused, _) => Err(count(refused, "key was", "keys were") + " refused"),
-        });
+        let written =
+            written.and_then(|claims| match (writes.refused(), writes.refused_libraries) {
+                (0, 0) if !claims.hold() => {
+                    Err("the cluster has not confirmed all keys".to_string())
+                }
+                (0, 0) => self.set_notifications(cluster),
+                (0, refused) => Err(count(refused, "library was", "libraries were") + " refused"),
+                (refused, _) => Err(count(refused, "key was", "keys were") + " refused"),
+            });
         let written = marked.end(written);
         let rest = if stays {
             ". Keep clients away, remove the cause, and run this command again"

@@ -44,6 +44,8 @@ pub struct Writes {
     refused: BTreeSet<u64>,
     /// How many of those are libraries of functions.
     pub refused_libraries: u64,
+    /// How many first commands of keys the cluster has acknowledged.
+    pub acknowledged: u64,
 }
 
 impl Writes {
@@ -61,6 +63,7 @@ impl Writes {
             repeated: BTreeSet::new(),
             refused,
             refused_libraries: 0,
+            acknowledged: 0,
         }
     }
 
@@ -119,7 +122,10 @@ impl Writes {
             for (command, answer) in sent.into_iter().zip(answers) {
                 let error = match answer {
                     Some(Value::ServerError(error)) => Some(RedisError::from(error)),
-                    Some(_) => continue,
+                    Some(_) => {
+                        self.acknowledged += u64::from(command.is_first() && !command.is_library());
+                        continue;
+                    }
                     None => None,
                 };
                 if failed.replace(command.number) != Some(command.number) {

@@ -1,9 +1,11 @@
 //! Reports a node's state to the service manager, as in `sd_notify(3)`.
 
+use std::convert::Infallible;
 use std::env;
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::time::Duration;
 
 /// Sends a state such as `READY=1`, if a service manager listens: systemd with `Type=notify` does.
 pub(super) fn tell_service_manager(state: &str) {
@@ -14,6 +16,14 @@ pub(super) fn tell_service_manager(state: &str) {
     if let Err(error) = sent {
         let socket = name.display();
         tracing::warn!(%error, %socket, "could not notify the service manager");
+    }
+}
+
+/// Asks for more time to start, again and again, since a node first reads all of its store.
+pub(super) async fn extend_start() -> Infallible {
+    loop {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        tell_service_manager("EXTEND_TIMEOUT_USEC=60000000");
     }
 }
 

@@ -5,7 +5,7 @@ use super::ask::{Answer, Probed};
 use super::verdict::{State, Verdict};
 use super::words::nodes;
 use chainring::config::Cluster;
-use chainring::status::NodeHealth;
+use chainring::status::{NodeHealth, me};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,9 +66,17 @@ impl Health {
         self.0.keys().next().copied()
     }
 
-    /// Whether a node was told to leave its chain.
+    /// Whether an operator has taken a node out. Its peers speak for one that does not answer.
     pub fn is_leaving(&self, node: u32) -> bool {
-        self.0.get(&node).is_some_and(|said| said.health.is_leaving)
+        match self.0.get(&node) {
+            Some(said) => said.health.is_leaving,
+            None => self.0.values().any(|said| said.health.taken_out.contains(&node)),
+        }
+    }
+
+    /// Returns the progress of a move, as the head of its source reports it.
+    pub fn moves(&self) -> Vec<String> {
+        self.0.values().filter_map(|said| said.health.moving.clone()).collect()
     }
 
     /// Says whether a node is working on a long command.
@@ -123,7 +131,16 @@ impl Health {
     /// Returns the nodes' warnings, and one more if their users differ.
     pub fn warnings(&self, cluster: &Cluster) -> Vec<String> {
         let warnings = self.sentences(|health| &health.warnings);
-        self.other_users(&cluster.users_fingerprint()).into_iter().chain(warnings).collect()
+        let stopped = cluster.nodes.iter().filter(|node| !self.0.contains_key(&node.id));
+        let taken_out = stopped.filter(|node| self.is_leaving(node.id)).map(|node| {
+            format!(
+                "node {0} was taken out: if it is gone for good, run `{1} forget {0}`",
+                node.id,
+                me()
+            )
+        });
+        let users = self.other_users(&cluster.users_fingerprint());
+        users.into_iter().chain(warnings).chain(taken_out).collect()
     }
 
     /// Returns a line for each node with its links, or with the slowest if it has many.

@@ -6,13 +6,15 @@ use super::health::{Health, Reply};
 use super::report::Report;
 use super::ring::RingReport;
 use super::verdict::{SETTLES, State, Verdict};
+use super::words::nodes;
+use crate::cli::common::addresses;
 use crate::cli::common::failure::{Cause, Failure};
 use crate::cli::me;
 use chainring::config::{Cluster, NodeConfig, Protocol};
 use chainring::status::{NodeStatus, RingNodeStatus};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -24,6 +26,8 @@ const AGAIN: Duration = Duration::from_millis(100);
 pub struct Look {
     /// Healthy, degraded or down.
     pub state: State,
+    /// The verdict, in one line.
+    pub verdict: String,
     /// The full report.
     pub text: String,
     /// The number of a node that answers.
@@ -54,8 +58,8 @@ trait Survey: Display + Serialize {
     /// Marks these chains as stalled: they have committed nothing for [`SETTLES`].
     fn stall(&mut self, _chains: Waiting) {}
 
-    /// Leaves out the nodes that have left: they are not missing. Each has a warning instead.
-    fn omit_leavers(&mut self, _health: &Health) {}
+    /// Leaves out the nodes that an operator has taken out, since they are not missing.
+    fn omit_leavers(&mut self, health: &Health);
 
     /// Notes and returns the chains with a busy member. They are slow, and not stalled.
     fn note_busy(&mut self, _health: &Health) -> Vec<u32> {
@@ -143,6 +147,13 @@ impl Survey for RingReport {
         Vec::from_iter((members >= 3 && self.coordinators.len() == 1).then_some(1))
     }
 
+    fn omit_leavers(&mut self, health: &Health) {
+        self.nodes.retain(|place| {
+            let is_taken_out = place.node.is_some_and(|node| health.is_leaving(node));
+            place.is_in_view() || place.unreachable.is_none() || !is_taken_out
+        });
+    }
+
     fn verdict(&self, _: &Cluster, absent: &Absences) -> Verdict {
         RingReport::verdict(self, absent)
     }
@@ -199,7 +210,8 @@ fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Res
                 )
             }));
             let said = Said { verdict, warnings, open_to_all, health, absent, report };
-            return Ok(Look { state, text: said.text(cluster, json), answering });
+            let verdict = said.verdict.to_string();
+            return Ok(Look { state, verdict, text: said.text(cluster, json), answering });
         }
         waited = Some(waiting);
         std::thread::sleep(AGAIN);
@@ -212,6 +224,18 @@ fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Res
             _ => probe(cluster, node),
         });
     }
+}
+
+/// Lists the nodes of each zone, if there are any zones.
+fn zones(cluster: &Cluster) -> Option<String> {
+    let mut zones = BTreeMap::<String, BTreeSet<u32>>::new();
+    for node in &cluster.nodes {
+        addresses::zone(node)
+            .into_iter()
+            .for_each(|it| _ = zones.entry(it).or_default().insert(node.id));
+    }
+    let zones = Vec::from_iter(zones.iter().map(|(zone, of)| format!("{zone} has {}", nodes(of))));
+    (!zones.is_empty()).then(|| format!("zones: {}", zones.join("; ")))
 }
 
 /// A report with its verdict, which is printed first.
@@ -237,6 +261,8 @@ impl<R: Display + Serialize> Said<R> {
             return serde_json::to_string_pretty(self).unwrap_or_default();
         }
         let mut lines = vec![self.verdict.to_string(), self.report.to_string().trim_end().into()];
+        lines.extend(self.health.moves().iter().map(|line| format!("  {line}")));
+        lines.extend(zones(cluster).map(|line| format!("  {line}")));
         lines.extend(self.health.links().iter().map(|line| format!("  {line}")));
         lines.extend(self.health.versions(cluster).iter().map(|line| format!("  {line}")));
         lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));

@@ -340,7 +340,11 @@ impl RingReport {
         let unknown = || members().filter(|place| place.node.is_none());
         let missing = gone.len() + unknown().filter(|place| place.suspected).count();
         let (all, of) = (members().count(), members().count() - missing);
-        let counts = format!("{of} of {}, {}", count(all, "node", "nodes"), deciding.words());
+        let is_removed =
+            |it: &&NodeOfRing| it.role == ring::Role::Outside && it.unreachable.is_some();
+        let removed = self.nodes.iter().filter(is_removed).count();
+        let counts =
+            format!("{of} of {}, {}", count(all + removed, "node", "nodes"), deciding.words());
         let replicas = usize::from(self.replicas).min(all);
         let majority = replicas / 2 + 1;
         // Assume the worst case: a key that had a copy on every missing node.
@@ -366,12 +370,10 @@ impl RingReport {
             .filter(|place| place.unreachable.is_none())
             .filter_map(|place| place.node)
             .collect();
-        // A ring that is short of copies also misses the nodes that it has removed.
-        let is_short = all < usize::from(self.replicas);
-        let silent = self.nodes.iter().filter(|place| is_short && place.unreachable.is_some());
-        let missed = &unasked | &silent.filter_map(|place| place.node).collect();
-        let mut notes = absent.notes(&missed, self.epoch);
-        if missed != unasked {
+        // A node that the ring has removed is still missed, unless an operator has taken it out.
+        let silent = self.nodes.iter().filter(|place| place.unreachable.is_some());
+        let mut notes = absent.notes(&silent.filter_map(|place| place.node).collect(), self.epoch);
+        if all < usize::from(self.replicas) && removed > 0 {
             notes.insert(0, format!("keys have {all} of {} copies", self.replicas));
         }
         notes.extend(vacancy(&self.coordinators));

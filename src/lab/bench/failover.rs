@@ -10,6 +10,7 @@ mod relay;
 mod sentinel;
 
 use super::load::IS_INTERRUPTED;
+use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::plan::Plan;
 use crate::lab::table::Table;
 use crate::lab::torture::nodes::Nodes;
@@ -137,12 +138,19 @@ impl Losses {
         Ok(Losses { seconds: length.as_secs_f64(), cases })
     }
 
-    /// Fails if the chain has lost an acknowledged write.
-    pub fn check(&self) -> Result<(), String> {
-        match self.cases.iter().find(|it| it.is_ours && it.jobs_lost + it.increments_lost > 0) {
-            Some(case) => Err(format!("{} has lost acknowledged writes", case.store)),
-            None => Ok(()),
+    /// Judges whether the chain has kept each acknowledged write, for each fault.
+    pub fn claims(&self) -> Claims {
+        let name = |fault: Fault| format!("the chain loses no write ({fault:?})").to_lowercase();
+        let mut claims = Claims::declare([Fault::Kill, Fault::Partition].map(name));
+        for case in self.cases.iter().filter(|it| it.is_ours) {
+            let has_lost = case.jobs_lost + case.increments_lost > 0;
+            if has_lost {
+                show!("error: {} has lost acknowledged writes\n", case.store);
+            }
+            let writes = if case.failed_over { case.jobs.min(case.increments) } else { 0 };
+            claims.record(&name(case.fault), Evidence::of(writes, has_lost));
         }
+        claims
     }
 }
 

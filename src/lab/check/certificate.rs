@@ -87,7 +87,8 @@ impl Certificates {
     pub(super) fn finish(self) -> Result<String, String> {
         let Certificates { path, file, bytes, seconds } = self;
         file.finish()?;
-        let (path, bytes, me) = (path.display(), grouped(bytes), crate::cli::me());
+        let (path, bytes, me) =
+            (crate::cli::common::file::quoted(&path), grouped(bytes), crate::cli::me());
         Ok(format!(
             "certificates of what holds: {bytes} bytes, in {seconds:.1} s. To verify them:\n  \
              {me} verify-certificate {path}"

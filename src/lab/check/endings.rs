@@ -2,6 +2,7 @@
 
 use super::lines::{Colours, Numbered};
 use super::screen::Screen;
+use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::lab::table::count;
 use crate::lab::variant::say_how_to_open;
@@ -54,7 +55,11 @@ pub(super) fn check(
         let names: Vec<_> = failed.iter().map(|report| report.name.as_str()).collect();
         say!("{} of {} FAILED: {}", failed.len(), count(reports.len(), "model"), names.join(", "));
     }
-    if failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let mut claims = Claims::declare(entries.iter().map(|entry| entry.name));
+    for (entry, report) in entries.iter().zip(&reports) {
+        claims.record(entry.name, Evidence::of(report.states, !report.holds()));
+    }
+    claims.exit_code(super::limits::INCOMPLETE)
 }
 
 /// Formats a model's result as one line.

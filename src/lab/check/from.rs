@@ -1,5 +1,6 @@
 //! `chainring check --from`: searches for violations from a given moment of a traced run.
 
+use crate::cli::common::claims::{Claims, Evidence};
 use crate::lab::draw;
 use chainring::config::Protocol;
 use chainring::node::trace::{self, ChainNode, RingNode, Watcher};
@@ -144,7 +145,8 @@ pub fn check(
     }
     let extent = if report.exhaustive { "from there on" } else { "as far as it was explored" };
     say!("nothing can go wrong {extent}");
-    Ok(if report.exhaustive { ExitCode::SUCCESS } else { super::limits::INCOMPLETE.into() })
+    let evidence = Evidence::of(if report.exhaustive { report.unique_states } else { 0 }, false);
+    Ok(Claims::one("nothing can go wrong", evidence).exit_code(super::limits::INCOMPLETE))
 }
 
 impl Seen {

@@ -2,6 +2,7 @@
 
 use super::lines::{Numbered, is_partial};
 use super::screen::Screen;
+use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::cli::me;
 use crate::lab::draw;
@@ -190,12 +191,13 @@ fn finish(catches: &[Catch], json: bool) -> ExitCode {
         };
         print_json(&catches.iter().map(object).collect::<Vec<_>>());
     }
-    let missed = Vec::from_iter(catches.iter().filter(|catch| !catch.caught));
-    match missed.iter().all(|catch| is_partial(&catch.report)) {
-        _ if missed.is_empty() => ExitCode::SUCCESS,
-        true => ExitCode::from(super::limits::INCOMPLETE),
-        false => ExitCode::FAILURE,
+    let name = |catch: &Catch| format!("{} is caught in {}", catch.mutant, catch.report.name);
+    let mut claims = Claims::declare(catches.iter().map(name));
+    for catch in catches {
+        let is_missed = !catch.caught && !is_partial(&catch.report);
+        claims.record(&name(catch), Evidence::of(catch.caught, is_missed));
     }
+    claims.exit_code(super::limits::INCOMPLETE)
 }
 
 /// The widths of the first columns of a table of mutants.

@@ -1,5 +1,6 @@
 //! `chainring check --mutants --refinement`: mutants against the specifications alone.
 
+use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::lab::table::count;
 use chainring_proofs::refinement::{self, Tally};
@@ -48,5 +49,8 @@ pub fn check(mutants: &[AnyMutant], verbose: bool, json: bool) -> ExitCode {
             mutants.len() - specified
         );
     }
-    if caught == specified { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let is_empty = specified == 0 && !mutants.is_empty();
+    let evidence =
+        if is_empty { Evidence::Empty } else { Evidence::of(caught, caught < specified) };
+    Claims::one("refinement catches each mutant", evidence).exit_code(super::limits::INCOMPLETE)
 }

@@ -4,6 +4,7 @@ use super::certificate::Certificates;
 use super::lines::{self, Colours, Numbered};
 use super::screen::Screen;
 use super::{CheckArgs, Engine, limits, meaning, mutants, refinement};
+use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::lab::table::count;
 use crate::lab::{draw, variant};
@@ -71,11 +72,14 @@ pub fn check_models(
         }
         written.iter().for_each(|written| say!("{written}"));
     }
-    Ok(match (failed, is_whole) {
-        (0, true) => ExitCode::SUCCESS,
-        (0, false) => ExitCode::from(limits::INCOMPLETE),
-        _ => ExitCode::FAILURE,
-    })
+    let names = entries.iter().map(|it| it.name).chain(components.iter().map(|it| it.name));
+    let names = Vec::from_iter(names);
+    let mut claims = Claims::declare(&names);
+    for (name, report) in names.iter().zip(&reports) {
+        let states = if lines::is_partial(report) { 0 } else { report.unique_states };
+        claims.record(name, Evidence::of(states, has_failed(report)));
+    }
+    Ok(claims.exit_code(limits::INCOMPLETE))
 }
 
 fn has_failed(report: &Report) -> bool {

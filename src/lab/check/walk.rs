@@ -2,6 +2,7 @@
 
 use super::CheckArgs;
 use super::list::wrapped;
+use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::lab::long_search;
 use crate::lab::variant::{self, say_how_to_open};
@@ -108,7 +109,8 @@ pub fn walk(all @ CheckArgs { walk: args, json, .. }: &CheckArgs) -> Result<Exit
     if !json && report.failure.is_none() {
         super::refinement::say_total();
     }
-    Ok(if report.failure.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let evidence = Evidence::of(report.steps, report.failure.is_some());
+    Ok(Claims::one("no walk violates a property", evidence).exit_code(super::limits::INCOMPLETE))
 }
 
 fn figures(Report { seeds, finished, steps, seconds, .. }: &Report) -> String {

@@ -8,13 +8,14 @@ use crate::cli::coordinators::group::Group;
 use crate::cli::{leave, status};
 use crate::lab::replay;
 use chainring::config::{self, Cluster, NodeConfig, Protocol, TimeoutsConfig};
+use chainring::internal::DATA_DIFFERS;
 use chainring::local::links::Links;
 use chainring::local::network::Network;
 use chainring::local::processes::{How, Processes};
 use chainring::node::trace::Replayed;
 use chainring_proofs::refinement::Tally;
 use rustix::io::Errno;
-use rustix::process::{Pid, Resource, Signal, WaitId, WaitIdOptions, getrlimit, waitid};
+use rustix::process::{Resource, Signal, getrlimit};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::ExitStatusExt;
@@ -27,6 +28,8 @@ use std::time::{Duration, Instant};
 pub struct Nodes {
     pub cluster: Cluster,
     pub links: Links,
+    /// How many exits have been judged.
+    pub exits: usize,
     setup: Setup,
     pub doors: Doors,
     pub operator: Operator,
@@ -146,6 +149,7 @@ impl Nodes {
             were_full: BTreeSet::new(),
             replaced: Vec::new(),
             crashes: Vec::new(),
+            exits: 0,
             requested: 0,
             home: Ipv4Addr::new(127, two, three, four.clamp(1, 254)),
             cluster,
@@ -204,11 +208,12 @@ impl Nodes {
         self.end_process(id)
     }
 
-    /// Kills a node's process. That discards its exit status, so an earlier crash is noted first.
+    /// Kills a node's process, and notes if that had ended by itself.
     fn end_process(&mut self, id: u32) -> Result<(), String> {
-        let crash = self.processes.pid(id).and_then(peek_exit).filter(|end| is_crash(*end));
-        self.crashes.extend(crash.map(|end| format!("node {id} crashed ({end}): see log-{id}")));
-        self.processes.kill(id)
+        let earlier = self.processes.end(id)?;
+        let complaint = earlier.and_then(|status| self.judge_exit(id, status));
+        self.crashes.extend(complaint);
+        Ok(())
     }
 
     /// Starts a node if it is down, and does not wait until it serves.
@@ -347,15 +352,13 @@ impl Nodes {
         with_node.nodes.push(node);
         self.doors.set(&with_node);
         self.processes.spawn(id)?;
-        let has_ended = || self.processes.pid(id).and_then(peek_exit).is_some();
-        while !has_ended() && start.elapsed() < EXIT_TIMEOUT {
+        while !self.processes.has_ended(id) && start.elapsed() < EXIT_TIMEOUT {
             std::thread::sleep(Duration::from_millis(10));
         }
-        let has_exited = has_ended();
         self.doors.set(&self.cluster);
-        self.end_process(id)?;
+        let has_refused = self.processes.end(id)?.is_some_and(|status| status.code() == Some(1));
         let log = std::fs::read_to_string(self.processes.log(id)).unwrap_or_default();
-        if has_exited && log.contains("has forgotten this node") {
+        if has_refused && log.contains("has forgotten this node") {
             return Ok(());
         }
         Err(format!("node {id} was replaced, and did not exit for that reason: see log-{id}"))
@@ -418,43 +421,49 @@ impl Nodes {
         let mut complaints = Vec::new();
         for (id, status) in self.processes.reap() {
             self.states.insert(id, State::Down);
-            // A node with a full disk may exit with an error, but must not crash.
-            if self.full.contains(&id) && !is_crash(status) {
-                continue;
+            match self.judge_exit(id, status) {
+                None if self.full.contains(&id) => {}
+                None => complaints.extend(self.restart(id).err()),
+                Some(complaint) => complaints.push(complaint),
             }
-            let log = std::fs::read_to_string(self.processes.log(id)).unwrap_or_default();
-            let last = log.lines().last().unwrap_or("its log is empty");
-            // The limit holds for the log too, so a node that ends slowly may have lost its error.
-            let is_unlogged = status.code() == Some(1)
-                && log.len() as u64 >= ROOM
-                && !last.to_lowercase().contains("error");
-            if self.were_full.contains(&id)
-                && (is_unlogged || last.contains(&Errno::FBIG.to_string()))
-            {
-                complaints.extend(self.restart(id).err());
-                continue;
-            }
-            complaints.push(format!("node {id} exited unexpectedly ({status}): {last}"));
         }
         complaints
     }
 
-    /// Stops all nodes. Returns a complaint for each unreported crash, and each node whose data has
+    /// Returns a complaint about an exit that the run has not ordered, unless a full disk explains
+    /// it. Even then a node must not crash.
+    fn judge_exit(&mut self, id: u32, status: ExitStatus) -> Option<String> {
+        self.exits += 1;
+        let log = std::fs::read_to_string(self.processes.log(id)).unwrap_or_default();
+        let last = log.lines().last().unwrap_or("its log is empty");
+        // The limit holds for the log too, so a node that ends slowly may have lost its error.
+        let is_unlogged = log.len() as u64 >= ROOM && !last.to_lowercase().contains("error");
+        let was_full = self.were_full.contains(&id)
+            && (is_unlogged || last.contains(&Errno::FBIG.to_string()));
+        let is_explained = status.code() == Some(1) && (self.full.contains(&id) || was_full);
+        (!is_explained).then(|| format!("node {id} exited unexpectedly ({status}): {last}"))
+    }
+
+    /// Stops all nodes. Returns a complaint for each unreported exit, and each node whose data has
     /// differed from another member's. A resync would hide that from the clients.
     pub fn stop(&mut self) -> Vec<String> {
         self.states.keys().for_each(|id| self.processes.signal(*id, Signal::TERM));
         let mut crashes = std::mem::take(&mut self.crashes);
         while self.states.keys().any(|id| self.processes.pid(*id).is_some()) {
-            let crashed = self.processes.reap().into_iter().filter(|(_, end)| is_crash(*end));
-            crashes
-                .extend(crashed.map(|(id, end)| format!("node {id} crashed at its stop ({end})")));
+            for (id, status) in self.processes.reap() {
+                // SIGTERM ends a node that is only starting.
+                match status.success() || status.signal() == Some(Signal::TERM.as_raw()) {
+                    true => self.exits += 1,
+                    false => crashes.extend(self.judge_exit(id, status)),
+                }
+            }
             std::thread::sleep(Duration::from_millis(10));
         }
         self.processes.stop();
         for id in self.ever_started() {
             let log = self.processes.log(id);
             let texts = [log.with_extension("1"), log].map(std::fs::read_to_string);
-            if texts.iter().flatten().any(|text| text.contains("data differs from that of")) {
+            if texts.iter().flatten().any(|text| text.contains(DATA_DIFFERS)) {
                 crashes.push(format!("the data of node {id} has differed from another member's"));
             }
         }
@@ -480,39 +489,6 @@ impl Nodes {
     }
 }
 
-/// Returns the exit status of a child that has ended, without reaping it.
-fn peek_exit(child: Pid) -> Option<ExitStatus> {
-    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-    let end = waitid(WaitId::Pid(child), options).ok()??;
-    end.exit_status().map(|code| code << 8).or(end.terminating_signal()).map(ExitStatus::from_raw)
-}
-
-/// Whether a node has ended by a panic or a signal. SIGTERM ends one that is only starting.
-fn is_crash(end: ExitStatus) -> bool {
-    end.code() == Some(101) || end.signal().is_some_and(|signal| signal != Signal::TERM.as_raw())
-}
-
 fn write(file: &Path, text: &str) -> Result<(), String> {
     config::write(file, text).map_err(|error| format!("cannot write {}: {error}", file.display()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::process::{Command, Stdio};
-
-    #[test]
-    fn a_crash_is_seen_before_the_process_is_reaped() {
-        for (end, crashes) in [("exit 101", true), ("kill -KILL $$", true), ("exit 1", false)] {
-            let script = format!("read line; {end}");
-            let mut child =
-                Command::new("sh").args(["-c", &script]).stdin(Stdio::piped()).spawn().unwrap();
-            let pid = Pid::from_child(&child);
-            assert_eq!(peek_exit(pid), None);
-            drop(child.stdin.take());
-            waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).unwrap();
-            let seen = peek_exit(pid).unwrap();
-            assert_eq!((seen, is_crash(seen)), (child.wait().unwrap(), crashes));
-        }
-    }
 }

@@ -4,6 +4,7 @@ use super::Run;
 use super::asks::Key;
 use super::clients::Seen;
 use super::workloads::{Finding, Workload};
+use crate::cli::common::claims::{Claims, Evidence};
 use crate::lab::table::count;
 use chainring::node::trace::Replayed;
 use chainring_model::kv::Outcome;
@@ -17,6 +18,13 @@ use std::time::Duration;
 
 /// Maximum number of violations printed for a workload.
 const SHOWN: usize = 5;
+
+/// The claims of every run. Each workload adds one under its own name.
+const HEALS: &str = "the cluster heals after the faults";
+const BEHAVES: &str = "nodes and operators' commands behave as they should";
+
+/// The claim of a run with traces.
+const REPLAYS: &str = "the nodes' steps replay";
 
 /// The verdict on a run.
 pub struct Verdict {
@@ -33,6 +41,7 @@ pub struct Verdict {
     healed: Result<Duration, String>,
     replayed: Option<(Replayed, Option<Tally>)>,
     complaints: Vec<String>,
+    pub claims: Claims,
 }
 
 impl Verdict {
@@ -62,11 +71,28 @@ impl Verdict {
         let has_registers = run.workloads.contains(&Workload::Registers);
         // A linearizable read of a value also shows that a write has taken effect.
         let has_value = |seen: &Seen| matches!(seen.call.told, Told::Outcome(Outcome::Value(_)));
-        let gap = (has_registers && !run.seen.iter().any(has_value))
+        let values = run.seen.iter().filter(|seen| has_value(seen)).count();
+        let gap = (has_registers && values == 0)
             .then(|| "registers: no client has read a written value".to_string());
+        let findings = Vec::from_iter(run.workloads.iter().filter_map(judged));
+        let mut claims = declare(run);
+        if has_registers {
+            let checked = if given_up.is_empty() { values } else { 0 };
+            claims
+                .record(&Workload::Registers.to_string(), Evidence::of(checked, !wrong.is_empty()));
+        }
+        for (workload, Finding { violations, gap, .. }) in &findings {
+            let evidence = Evidence::of(gap.is_none(), !violations.is_empty());
+            claims.record(&workload.to_string(), evidence);
+        }
+        claims.record(HEALS, Evidence::of(1, run.healed.is_err()));
+        claims.record(BEHAVES, Evidence::of(run.exits, !run.complaints.is_empty()));
+        if let Some((replayed, _)) = &run.replayed {
+            claims.record(REPLAYS, Evidence::of(replayed.steps, false));
+        }
         Verdict {
             has_registers,
-            findings: run.workloads.iter().filter_map(judged).collect(),
+            findings,
             keys: keys.len(),
             operations: keys.iter().map(|(_, places)| places.len()).sum(),
             wrong,
@@ -74,17 +100,20 @@ impl Verdict {
             healed: run.healed.clone(),
             replayed: run.replayed.clone(),
             complaints: run.complaints.iter().cloned().chain(gap).collect(),
+            claims,
         }
     }
 
-    /// Whether nothing at all went wrong.
+    /// Whether there is evidence for each claim.
     pub fn is_right(&self) -> bool {
-        self.wrong.is_empty()
-            && self.given_up.is_empty()
-            && self.findings.iter().all(|(_, it)| it.violations.is_empty() && it.gap.is_none())
-            && self.healed.is_ok()
-            && self.complaints.is_empty()
+        self.claims.hold()
     }
+}
+
+/// Declares what a run with these options has to show.
+fn declare(run: &Run) -> Claims {
+    let others = [HEALS, BEHAVES].into_iter().chain(run.is_traced.then_some(REPLAYS));
+    Claims::declare(run.workloads.iter().map(Workload::to_string).chain(others.map(String::from)))
 }
 
 impl Display for Verdict {
@@ -156,28 +185,70 @@ mod tests {
     use super::*;
     use chainring_model::kv::{Op, Refusal};
 
+    fn seen(op: Op, began: u64, told: Told) -> Seen {
+        let key = Key { counts: false, number: 0, age: 0 };
+        let call = Call { op, began, ended: Some(began + 1), told };
+        Seen { process: 0, node: 1, key, call, is_refused: false }
+    }
+
+    fn read(outcome: Outcome) -> Seen {
+        seen(Op::Get, 2, Told::Outcome(outcome))
+    }
+
+    /// A run in which a client reads what it has written.
+    fn right_run() -> Run {
+        let replayed = Replayed { steps: 1, ..Replayed::default() };
+        Run {
+            workloads: vec![Workload::Registers],
+            seen: vec![
+                seen(Op::Put("a".into()), 0, Told::Nothing),
+                read(Outcome::Value("a".into())),
+            ],
+            histories: Default::default(),
+            acts: Vec::new(),
+            views: Vec::new(),
+            healed: Ok(Duration::ZERO),
+            is_traced: true,
+            replayed: Some((replayed, None)),
+            exits: 3,
+            complaints: Vec::new(),
+        }
+    }
+
     #[test]
-    fn registers_that_nobody_could_write_are_not_right() {
-        let verdict = |told: Outcome, is_refused| {
-            let seen = |op, began, told, is_refused| {
-                let key = Key { counts: false, number: 0, age: 0 };
-                let call = Call { op, began, ended: Some(began + 1), told };
-                Seen { process: 0, node: 1, key, call, is_refused }
-            };
-            let write = seen(Op::Put("a".into()), 0, Told::Nothing, is_refused);
-            let run = Run {
-                workloads: vec![Workload::Registers],
-                seen: vec![write, seen(Op::Get, 2, Told::Outcome(told), false)],
-                histories: Default::default(),
-                acts: Vec::new(),
-                views: Vec::new(),
-                healed: Ok(Duration::ZERO),
-                replayed: None,
-                complaints: Vec::new(),
-            };
-            Verdict::of(&run, None).to_string()
-        };
-        assert!(verdict(Outcome::Value("a".into()), false).starts_with("RIGHT: 2 operations"));
-        assert!(verdict(Outcome::Refused(Refusal::Absent), true).contains("written value\nFAILED"));
+    fn each_claim_has_a_fault_that_fails_it_and_needs_evidence() {
+        let right = Verdict::of(&right_run(), None);
+        assert!(right.to_string().contains("RIGHT: 2 operations"), "{right}");
+        type Fault = fn(&mut Run);
+        let faults: [(&str, Evidence, Fault); 7] = [
+            ("registers", Evidence::Failed, |it| it.seen[1] = read(Outcome::Value("b".into()))),
+            ("registers", Evidence::Unchecked, |it| {
+                it.seen = vec![read(Outcome::Refused(Refusal::Absent))]
+            }),
+            (HEALS, Evidence::Failed, |it| it.healed = Err("DOWN".into())),
+            (BEHAVES, Evidence::Failed, |it| it.complaints.push("node 1 crashed".into())),
+            (BEHAVES, Evidence::Unchecked, |it| it.exits = 0),
+            (REPLAYS, Evidence::Unchecked, |it| it.replayed = None),
+            (REPLAYS, Evidence::Unchecked, |it| it.replayed = Some(Default::default())),
+        ];
+        for claim in declare(&right_run()).with(Evidence::Unchecked) {
+            assert!(faults.iter().any(|(name, ..)| *name == claim), "{claim} has no fault");
+        }
+        for (claim, evidence, plant) in faults {
+            let mut run = right_run();
+            plant(&mut run);
+            let verdict = Verdict::of(&run, None);
+            assert_eq!(verdict.claims.with(evidence), [claim], "{evidence:?}: {verdict}");
+            assert!(!verdict.is_right() && !verdict.to_string().contains("RIGHT"));
+        }
+    }
+
+    #[test]
+    fn no_workload_passes_without_a_history() {
+        for workload in <Workload as clap::ValueEnum>::value_variants() {
+            let run = Run { workloads: vec![*workload], seen: Vec::new(), ..right_run() };
+            let claims = Verdict::of(&run, None).claims;
+            assert_eq!(claims.with(Evidence::Unchecked), [workload.to_string()]);
+        }
     }
 }
