@@ -80,14 +80,17 @@ fn a_copy_of_the_wrong_member_does_not_outvote_the_right_one() {
     cluster.add();
     cluster.restart(2);
     cluster.until_role(1, 2, "tail");
-    eventually("the copy has compared its data", || {
+    // Members compare a store this small every second, and two rounds decide.
+    let joined = std::time::Instant::now();
+    while joined.elapsed().as_secs() < 10 {
         let words = cluster.words();
         assert!(
             !words.contains("data differed") && !words.contains("the other members"),
             "{words}"
         );
-        cluster.report()["health"]["3"]["problems"].to_string().contains("cannot tell")
-    });
+        std::thread::sleep(std::time::Duration::from_millis(200));
+    }
+    eventually("the conflict is still reported", || is_disputed(&cluster));
     let mut head = cluster.connect(0);
     redis::cmd("CONFIG").arg(("SET", "read-policy", "eventual")).exec(&mut head).unwrap();
     assert_eq!(answer(|| head.get::<_, u32>("k")), 100);

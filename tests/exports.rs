@@ -240,3 +240,18 @@ fn the_last_disk_of_a_ring_has_the_keys_of_its_node() {
     assert!(found == content, "{} keys of {}", found.len(), content.len());
     assert!(said.contains("It was in the ring"), "{said}");
 }
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn an_export_writes_nothing_and_needs_no_chain_that_can_write() {
+    let mut cluster = Cluster::create(Default::default());
+    let text = fs::read_to_string(cluster.file()).unwrap();
+    fs::write(cluster.file(), format!("min-copies = 3\n{text}")).unwrap();
+    cluster.restart_all();
+    write(&mut cluster.connect(0), &content());
+    cluster.kill(2);
+    for command in ["export", "backup"] {
+        let file = cluster.dir.path().join(command);
+        cluster.operate(&format!("{command} {}", file.display())).unwrap();
+    }
+}

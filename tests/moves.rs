@@ -148,12 +148,12 @@ fn import(file: &Path, cluster: &Cluster, options: &[&str]) -> Output {
 }
 
 /// A new Redis that has got a file by `redis-cli --pipe`.
-fn piped(file: &Path) -> Redis {
+fn piped(file: &Path, errors: usize) -> Redis {
     let redis = Redis::start(file.parent().unwrap(), &[]);
     let mut pipe = Command::new("redis-cli");
     pipe.args(["-p", &redis.address.port().to_string(), "--pipe"]);
     let out = output(pipe.stdin(File::open(file).unwrap()));
-    assert!(String::from_utf8_lossy(&out.stdout).contains("errors: 0,"));
+    assert!(String::from_utf8_lossy(&out.stdout).contains(&format!("errors: {errors},")));
     redis
 }
 
@@ -163,7 +163,7 @@ fn an_export_of_a_redis_goes_back_into_a_redis() {
     let Some((mut redis, dir)) = filled() else { return };
     let file = dir.path().join("keys");
     export(&file, &["--from", &redis.address.to_string()]);
-    assert_same(&mut redis, &mut piped(&file).connection);
+    assert_same(&mut redis, &mut piped(&file, 0).connection);
     // The long list has three pieces, and so has the heavy one.
     let text = String::from_utf8_lossy(&fs::read(&file).unwrap()).into_owned();
     assert_eq!(text.matches("*1002\r\n$5\r\nRPUSH\r\n$5\r\nqueue").count(), 2);
@@ -201,15 +201,19 @@ fn every_type_moves_into_a_chain_and_out_of_it() {
     assert_same(&mut redis, &mut chain.connect(0));
 
     export(&live, &["--config", chain.file().to_str().unwrap()]);
-    assert_same(&mut redis, &mut piped(&live).connection);
+    assert_same(&mut redis, &mut piped(&live, 0).connection);
 
     chain.kill(0);
     let node = chain.dir.path().join("node-1");
     export(&stored, &["--store", node.to_str().unwrap()]);
-    assert_same(&mut redis, &mut piped(&stored).connection);
     let other = Cluster::start(1);
     assert!(import(&stored, &other, &[]).status.success());
     assert_same(&mut redis, &mut other.connect(0));
+    // Redis refuses the pending entries whose message was deleted, and takes all else.
+    for line in ["XACK events workers 5-7 1000-7", "XACK trimmed readers 5-5"] {
+        ask::<()>(&mut redis.connection, line);
+    }
+    assert_same(&mut redis, &mut piped(&stored, 3).connection);
     // `Rescue::open` yields only keys with string values, so it must refuse a store with other
     // types.
     assert!(Rescue::open(&node).is_err_and(|why| why.to_string().contains("Rescue::recreate")));

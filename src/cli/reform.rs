@@ -324,6 +324,7 @@ mod tests {
             judged: true,
             claimed: 0,
             copies_missing: 0,
+            taken_out: Default::default(),
             links: Default::default(),
             nodes: Vec::new(),
             coordinators: Vec::new(),

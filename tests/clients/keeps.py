@@ -47,7 +47,8 @@ def redis_py():
     forever(pop, (redis.RedisError, TypeError))
 
     def works(word):
-        with contextlib.suppress(redis.RedisError):
+        # The cache of redis-py 5 raises AttributeError when a connection breaks, with any server.
+        with contextlib.suppress(redis.RedisError, AttributeError):
             plain.publish(NAME, word)
             plain.rpush(f"{NAME}:list", word)
             plain.set(NAME, word)

@@ -284,3 +284,19 @@ fn more_memory_than_the_machine_has_is_reported() {
     assert!(cluster.words().contains(warning), "{}", cluster.words());
     assert!(fs::read_to_string(cluster.log_file(0)).unwrap().contains(warning));
 }
+
+#[test]
+fn a_client_that_has_gone_takes_no_element_however_much_it_has_sent() {
+    let cluster = Cluster::start(1);
+    let mut observer = Client::of(&cluster, 0);
+    answer(|| cluster.connect(0).set::<_, _, ()>("ready", 1));
+    let mut commands = pipe();
+    commands.blpop("none", 0.5).blpop("jobs", 0.0);
+    (0..1040).for_each(|at| _ = commands.set(at, "v".repeat(1000)));
+    let mut client = TcpStream::connect(cluster.resp[0]).unwrap();
+    client.write_all(&commands.get_packed_pipeline()).unwrap();
+    eventually("it is connected", || observer.info("connected_clients") == 2);
+    drop(client);
+    eventually("it is closed", || observer.info("connected_clients") == 1);
+    assert_eq!([observer.ask("RPUSH jobs job"), observer.ask("LLEN jobs")], ["1", "1"]);
+}

@@ -38,6 +38,16 @@ impl Restrictions {
         warning
     }
 
+    /// Returns whether a file ends in the table of a user that is new, or gets a further permission.
+    /// Such a user has no earlier restrictions to keep.
+    pub fn grants_at_end(&self, text: &str) -> bool {
+        let cluster = Cluster::parse(text).ok().filter(|_| ends_with_user(text));
+        cluster.as_ref().and_then(|it| it.users.last()).is_some_and(|user| {
+            let before = self.0.get(&user.name).map_or(&[][..], |(before, _)| &before.may);
+            user.may.iter().any(|permission| !before.contains(permission))
+        })
+    }
+
     fn restore(&self, user: &mut UserConfig, tuning: &mut Tuning) -> Option<String> {
         let (before, channels) = self.0.get(&user.name)?;
         let mut kept = Vec::new();
@@ -100,6 +110,8 @@ mod tests {
             }
         }
         assert!(warnings > 0);
+        assert!(!restrictions.grants_at_end(FILE));
+        assert!(restrictions.grants_at_end(&FILE.replace("'read'", "'read', 'write'")));
         let lifted = FILE.replace("keys = ['a*']\n", "") + "[limits]\n";
         let (mut cluster, mut tuning) = read(&lifted).unwrap();
         assert_eq!(restrictions.keep(&lifted, &mut cluster, &mut tuning), None);

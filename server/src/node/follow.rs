@@ -6,10 +6,11 @@ use crate::files;
 use crate::node::members::Membership;
 use crate::node::operate::Unapplied;
 use crate::tasks::spawn_blocking;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval};
 
 /// The interval between reads of the cluster file.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -17,6 +18,10 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a modified cluster file must stay unchanged before it is applied. A partly written file
 /// is dangerous: a user whose key patterns are still missing could access every key.
 const SETTLES: Duration = Duration::from_millis(50);
+
+/// The same for a file that is written in place, and grants rights in its last table. The lines
+/// that restrict those rights may be still to come.
+const SETTLES_IN_PLACE: Duration = Duration::from_secs(5);
 
 /// Polls the cluster file, and applies changes to its users, its list of nodes and their addresses.
 /// Any other change is rejected and reported.
@@ -27,14 +32,17 @@ pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients:
     // A rejected change to the node list is retried, because it may become valid once a peer starts
     // or stops responding.
     let mut is_refused = false;
+    // The file that was last applied. One that was renamed into its place is complete.
+    let mut applied = inode(&path);
+    let mut due = Instant::now();
     loop {
         timer.tick().await;
         let file = path.clone();
         // A read error may be transient, so the next tick tries again.
-        let read = spawn_blocking(move || files::read_text(&file)).await;
-        let text = match read {
-            Ok(Ok(text)) => text,
-            Ok(Err(error)) => {
+        let read = spawn_blocking(move || (files::read_text(&file), inode(&file))).await;
+        let (text, current) = match read {
+            Ok((Ok(text), current)) => (text, current),
+            Ok((Err(error), _)) => {
                 // An editor may replace the file in two steps, so only a second failure is
                 // reported.
                 if std::mem::replace(&mut was_unread, true) {
@@ -51,6 +59,8 @@ pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients:
         };
         was_unread = false;
         if seen.as_ref() == Some(&text) {
+            applied = current;
+            newest = None;
             if is_refused && members.follow(&text).is_ok() {
                 clients.access.set_unapplied(Unapplied::File, None);
                 is_refused = false;
@@ -58,15 +68,25 @@ pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients:
             continue;
         }
         if newest.as_ref() != Some(&text) {
+            let is_doubtful = current == applied && clients.restrictions.grants_at_end(&text);
+            due = Instant::now() + if is_doubtful { SETTLES_IN_PLACE } else { SETTLES };
             newest = Some(text);
             timer.reset_after(SETTLES);
             continue;
         }
+        if Instant::now() < due {
+            continue;
+        }
+        applied = current;
         let refused = apply(&text, &path, &members, &mut clients).err();
         is_refused = refused.is_some();
         clients.access.set_unapplied(Unapplied::File, refused);
         seen = Some(text);
     }
+}
+
+fn inode(path: &Path) -> Option<u64> {
+    Some(std::fs::metadata(path).ok()?.ino())
 }
 
 /// Applies those changes in the cluster file that do not need a restart.

@@ -68,7 +68,7 @@ pub(super) struct Follower {
     guard: Authenticator,
     /// Whether the cluster file has defined users at any time since the node started.
     had_users: bool,
-    restrictions: Restrictions,
+    pub restrictions: Restrictions,
     pub access: Arc<Access>,
 }
 

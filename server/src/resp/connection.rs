@@ -339,6 +339,11 @@ impl Connection {
         !has_left && !is_ending && self.mail() == 0 && matches!(self.permit, Permit::None)
     }
 
+    /// Returns whether a command blocks, or waits for the node to be ready.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.blocking.is_some() || self.deferred.is_some()
+    }
+
     /// Returns whether to read from the socket. A client that reads no replies may be blocked in
     /// sending, so its input is read ahead.
     pub(super) fn wants_input(&self) -> bool {

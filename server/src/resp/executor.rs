@@ -17,7 +17,7 @@ mod delivery;
 mod detached;
 mod large_reads;
 mod maps;
-mod memory;
+pub(super) mod memory;
 mod moves;
 mod relay;
 mod sharing;

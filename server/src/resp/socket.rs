@@ -266,12 +266,16 @@ impl Socket<'_> {
     }
 
     /// Drops the replies to a client that has gone, and returns whether there were any. Gives its
-    /// remaining commands up if the node is overloaded, or if they mostly read.
+    /// remaining commands up if the node is overloaded, if they mostly read, or if one may wait
+    /// without end: the end of the input, which would cancel it, may lie behind a full buffer.
     fn discard_output(&mut self, shared: &Shared) -> io::Result<bool> {
         let Some(discarded) = &mut self.discarded else { return Ok(false) };
         let bytes = self.connection.out.len() - self.written;
         *discarded += bytes;
-        if *discarded > DISCARDED_BYTES || shared.budget.is_crowded() {
+        if *discarded > DISCARDED_BYTES
+            || shared.budget.is_crowded()
+            || self.connection.is_waiting()
+        {
             return Err(io::ErrorKind::BrokenPipe.into());
         }
         self.wrote(bytes);

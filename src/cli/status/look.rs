@@ -58,8 +58,8 @@ trait Survey: Display + Serialize {
     /// Marks these chains as stalled: they have committed nothing for [`SETTLES`].
     fn stall(&mut self, _chains: Waiting) {}
 
-    /// Leaves out the nodes that an operator has taken out, since they are not missing.
-    fn omit_leavers(&mut self, health: &Health);
+    /// Keeps the nodes that an operator has taken out from counting as missing.
+    fn excuse_leavers(&mut self, health: &Health);
 
     /// Notes and returns the chains with a busy member. They are slow, and not stalled.
     fn note_busy(&mut self, _health: &Health) -> Vec<u32> {
@@ -118,7 +118,7 @@ impl Survey for Report {
         self.busy.clone()
     }
 
-    fn omit_leavers(&mut self, health: &Health) {
+    fn excuse_leavers(&mut self, health: &Health) {
         for chain in &mut self.chains {
             let is_leaving = |node: Option<u32>| node.is_some_and(|node| health.is_leaving(node));
             chain.nodes.retain(|place| place.role.is_in_view() || !is_leaving(place.node));
@@ -147,11 +147,9 @@ impl Survey for RingReport {
         Vec::from_iter((members >= 3 && self.coordinators.len() == 1).then_some(1))
     }
 
-    fn omit_leavers(&mut self, health: &Health) {
-        self.nodes.retain(|place| {
-            let is_taken_out = place.node.is_some_and(|node| health.is_leaving(node));
-            place.is_in_view() || place.unreachable.is_none() || !is_taken_out
-        });
+    fn excuse_leavers(&mut self, health: &Health) {
+        let nodes = self.nodes.iter().filter_map(|place| place.node);
+        self.taken_out = nodes.filter(|node| health.is_leaving(*node)).collect();
     }
 
     fn verdict(&self, _: &Cluster, absent: &Absences) -> Verdict {
@@ -179,7 +177,7 @@ fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Res
         refusal(cluster, &replies)?;
         let (answers, health) = Health::split(cluster, &replies);
         let mut report = R::of(cluster, &answers);
-        report.omit_leavers(&health);
+        report.excuse_leavers(&health);
         let mut absent = Absences::with_unlisted(health.unlisted_actors(cluster));
         for (node, reply) in cluster.nodes.iter().zip(&replies) {
             if let Err(failure) = reply {

@@ -50,6 +50,9 @@ pub struct RingReport {
     pub claimed: u64,
     /// Number of missing copies of keys that replicas have found by comparing their data.
     pub copies_missing: u64,
+    /// The nodes that an operator has taken out.
+    #[serde(skip)]
+    pub taken_out: BTreeSet<u32>,
     /// What is wrong between the nodes.
     #[serde(flatten)]
     pub links: Links,
@@ -180,6 +183,7 @@ impl RingReport {
             judged: heard.asked.len() >= heard.majority,
             claimed: deciding().map(|one| one.without_majority).max().unwrap_or(0).min(view.ranges),
             copies_missing: missing,
+            taken_out: BTreeSet::new(),
             links: Links::of(answered()),
             nodes,
         }

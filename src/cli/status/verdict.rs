@@ -340,11 +340,16 @@ impl RingReport {
         let unknown = || members().filter(|place| place.node.is_none());
         let missing = gone.len() + unknown().filter(|place| place.suspected).count();
         let (all, of) = (members().count(), members().count() - missing);
-        let is_removed =
-            |it: &&NodeOfRing| it.role == ring::Role::Outside && it.unreachable.is_some();
-        let removed = self.nodes.iter().filter(is_removed).count();
-        let counts =
-            format!("{of} of {}, {}", count(all + removed, "node", "nodes"), deciding.words());
+        // A node that the ring has removed is still missed, unless an operator has taken it out.
+        let outside = self.nodes.iter().filter(|place| place.role == ring::Role::Outside);
+        let silent = outside.filter(|place| place.unreachable.is_some()).filter_map(|it| it.node);
+        let silent = BTreeSet::from_iter(silent);
+        let removed = &silent - &self.taken_out;
+        let counts = format!(
+            "{of} of {}, {}",
+            count(all + removed.len(), "node", "nodes"),
+            deciding.words()
+        );
         let replicas = usize::from(self.replicas).min(all);
         let majority = replicas / 2 + 1;
         // Assume the worst case: a key that had a copy on every missing node.
@@ -370,10 +375,11 @@ impl RingReport {
             .filter(|place| place.unreachable.is_none())
             .filter_map(|place| place.node)
             .collect();
-        // A node that the ring has removed is still missed, unless an operator has taken it out.
-        let silent = self.nodes.iter().filter(|place| place.unreachable.is_some());
-        let mut notes = absent.notes(&silent.filter_map(|place| place.node).collect(), self.epoch);
-        if all < usize::from(self.replicas) && removed > 0 {
+        // A ring that is short of copies misses those too.
+        let is_short = all < usize::from(self.replicas) && !silent.is_empty();
+        let missed = &unasked | if is_short { &silent } else { &removed };
+        let mut notes = absent.notes(&missed, self.epoch);
+        if is_short {
             notes.insert(0, format!("keys have {all} of {} copies", self.replicas));
         }
         notes.extend(vacancy(&self.coordinators));

@@ -13,6 +13,7 @@ mod rewrites;
 mod status;
 mod unknown_sizes;
 
+use crate::config::OnQuorumLoss;
 use crate::node::observe::ActorStatus;
 use crate::node::operate::{Context, Harm, Operate};
 use crate::node::protocol::Role;
@@ -66,6 +67,10 @@ impl Operate for RingProtocol {
         let mut given_up = BTreeSet::new();
         for replica in node.registry.with_role(Role::Replica) {
             replica.update(|status| given_up.append(&mut status.given_up));
+        }
+        // A ring that reforms gives nodes up without an operator.
+        if node.with_roster(|cluster| cluster.ring.on_quorum_loss == OnQuorumLoss::Reform) {
+            given_up.clear();
         }
         given_up
     }

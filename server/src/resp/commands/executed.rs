@@ -193,7 +193,9 @@ fn item(
         let inner = Some(Box::new((call.client.user(), vec![script])));
         return Ok(Item { inner, writes: !spec.has(Fact::ReadOnlyScript), ..item });
     }
-    let writes = writes && !spec.has(Fact::ReadOnlyScript);
+    let lists_functions =
+        matches!(spec.name(), "function|list" | "function|dump" | "function|stats");
+    let writes = writes && !spec.has(Fact::ReadOnlyScript) && !lists_functions;
     let calls_function = spec.has(Fact::CallsFunction);
     let name_hash = if calls_function { hash(words[1]) } else { 0 };
     let reads = match (spec.may_block(), writes) {

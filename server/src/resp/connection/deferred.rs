@@ -147,7 +147,9 @@ impl Connection {
     fn waits_in_vain(&self, since: Instant) -> bool {
         let is_lasting = || {
             let unready = self.shared.mode.unready(&*self.service);
-            matches!(unready, Some(Unready::CutOff | Unready::Left))
+            let lacks_a_chain =
+                self.shared.mode.chains().is_some_and(|it| it.events().lacks_a_chain());
+            matches!(unready, Some(Unready::CutOff | Unready::Left)) || lacks_a_chain
         };
         self.ended || self.closing || since.elapsed() >= self.service.deadline() && is_lasting()
     }
