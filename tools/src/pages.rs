@@ -95,6 +95,12 @@ pub fn knows_functions(connection: &mut Connection) -> RedisResult<bool> {
     knows(connection, &["FUNCTION", "STATS"])
 }
 
+/// Says whether a cluster has refused a command because of its `[limits]`.
+#[deprecated(note = "it depends on the wording of errors: decide by the error's code")]
+pub fn exceeds_limit(error: &RedisError) -> bool {
+    error.detail().is_some_and(|why| why.contains("` in [limits]"))
+}
+
 /// Says whether a node has failed while it executed the command, which has had no effect.
 pub fn is_node_failure(error: &RedisError) -> bool {
     error.code().zip(error.detail()) == chainring_commands::NODE_FAILED.split_once(' ')
