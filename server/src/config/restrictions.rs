@@ -38,8 +38,8 @@ impl Restrictions {
         warning
     }
 
-    /// Returns whether a file ends in the table of a user that is new, or gets a further permission.
-    /// Such a user has no earlier restrictions to keep.
+    /// Returns whether a file ends in the table of a user that is new, or gets a further
+    /// permission. Such a user has no earlier restrictions to keep.
     pub fn grants_at_end(&self, text: &str) -> bool {
         let cluster = Cluster::parse(text).ok().filter(|_| ends_with_user(text));
         cluster.as_ref().and_then(|it| it.users.last()).is_some_and(|user| {

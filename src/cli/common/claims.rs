@@ -79,8 +79,8 @@ impl Claims {
         }
     }
 
-    /// Returns 0 if all claims hold, 1 if one has failed, and otherwise `unchecked`. In that case it
-    /// says what lacks evidence. The caller has reported the failures.
+    /// Returns 0 if all claims hold, 1 if one has failed, and otherwise `unchecked`. In that case
+    /// it says what lacks evidence. The caller has reported the failures.
     pub fn exit_code(&self, unchecked: u8) -> ExitCode {
         if !self.hold() && self.with(Evidence::Failed).is_empty() {
             match self.with(Evidence::Unchecked)[..] {

@@ -68,8 +68,8 @@ struct Pending {
 #[derive(Default)]
 struct Written {
     entries: u64,
-    /// The IDs of empty entries that stand in for deleted messages which are still pending. `XCLAIM`
-    /// makes an entry pending only while its message exists.
+    /// The IDs of empty entries that stand in for deleted messages which are still pending.
+    /// `XCLAIM` makes an entry pending only while its message exists.
     placeholders: Vec<u128>,
     /// How many of those come before the first entry.
     leading: usize,

@@ -132,10 +132,11 @@ function pageOf(node, label) {
 function table({ protocol, nodes }) {
   const field = (name, format) => (node) => format(number(node.live[name]));
   const isChain = protocol === "chain";
+  const hasZones = nodes.some((node) => node.fields.zone);
   const columns = [
     ["Node", (node) => html("span", { class: "dot" }, pageOf(node, `node ${node.id}`))],
     ["Role", (node) => node.role],
-    ...(nodes.some((node) => node.fields.zone) ? [["Zone", (node) => node.fields.zone || NONE]] : []),
+    ...(hasZones ? [["Zone", (node) => node.fields.zone || NONE]] : []),
     ["Commands/s", field("commands_per_second", whole)],
     ["p99", field("p99_us", micros)],
     ["Sync p99", field("sync_p99_us", micros)],
