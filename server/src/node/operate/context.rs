@@ -48,24 +48,30 @@ pub(crate) struct Context<P: Operate> {
     pub room: Room,
     /// For each chain, the nodes whose disks are nearly full.
     pub full: Mutex<Vec<BTreeSet<u32>>>,
-    /// The problems and the warnings about moves of keys, and about what chains have in common.
-    pub of_chains: Mutex<[Vec<String>; 2]>,
-    /// The progress of a move of keys out of this node's chain.
-    pub moving: Mutex<Option<String>>,
+    pub findings: Findings,
     /// Whether this node and the other chains are in contact with their coordinators.
     pub reach: Mutex<Reach>,
-    /// What the last health probe has found and when, if it failed.
-    pub failed_probe: Mutex<Option<(Unready, Instant)>>,
-    /// What this node's tasks tell the other nodes.
-    pub announced: Mutex<Notices>,
-    /// The other nodes that an operator has taken out of their chain or ring.
-    pub taken_out: Mutex<BTreeSet<u32>>,
     /// The members that slow this node's chain.
     pub slow: Mutex<SlowMembers>,
     /// The time that the nodes have agreed on. See [`Context::now`].
     pub clocks: Clocks,
     /// The node's HTTP address, unless HTTP is off.
     pub http: Option<SocketAddr>,
+}
+
+/// What the node's background tasks have last found out or announced.
+#[derive(Default)]
+pub(crate) struct Findings {
+    /// The problems and the warnings about moves of keys, and about what chains have in common.
+    pub of_chains: Mutex<[Vec<String>; 2]>,
+    /// The progress of a move of keys out of this node's chain.
+    pub moving: Mutex<Option<String>>,
+    /// What the last health probe has found and when, if it failed.
+    pub failed_probe: Mutex<Option<(Unready, Instant)>>,
+    /// What this node's tasks tell the other nodes.
+    pub announced: Mutex<Notices>,
+    /// The other nodes that an operator has taken out of their chain or ring.
+    pub taken_out: Mutex<BTreeSet<u32>>,
 }
 
 impl<P: Operate> Context<P> {

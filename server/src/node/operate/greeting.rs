@@ -109,7 +109,7 @@ impl<P: Operate> Context<P> {
         let Some(transport) = self.transport.get() else { return };
         self.announce(Notice::Unready, self.unready().map(|_| 1));
         self.announce(Notice::Leaving, P::is_leaving(self).then_some(1));
-        let notices = lock(&self.announced).clone();
+        let notices = lock(&self.findings.announced).clone();
         let news =
             News { is_full, members: self.members.digest(), levels: self.level.get(), notices };
         if last.as_ref() != Some(&news) {
@@ -121,7 +121,7 @@ impl<P: Operate> Context<P> {
 
     /// Sets or withdraws a notice in the next greeting.
     pub fn announce(&self, notice: Notice, value: Option<u64>) {
-        lock(&self.announced).set(notice, value);
+        lock(&self.findings.announced).set(notice, value);
     }
 
     /// Returns the notices in the last greeting of each other node that has sent one.

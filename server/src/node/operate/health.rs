@@ -25,8 +25,8 @@ impl<P: Operate> Context<P> {
             heard_actors: self.answering().into_iter().flatten().map(number).collect(),
             links: self.measured_links(),
             zone: self.members.zone(self.node.id),
-            moving: lock(&self.moving).clone(),
-            taken_out: lock(&self.taken_out).clone(),
+            moving: lock(&self.findings.moving).clone(),
+            taken_out: lock(&self.findings.taken_out).clone(),
             ..NodeHealth::default()
         };
         self.access.report(&mut health);
@@ -39,7 +39,7 @@ impl<P: Operate> Context<P> {
         let tuning = &self.members.tuning;
         health.warnings.extend(tuning.limits.and_then(|limits| limits.warning(tuning.busy())));
         health.warnings.extend(self.members.memory_warning.clone());
-        let [problems, warnings] = lock(&self.of_chains).clone();
+        let [problems, warnings] = lock(&self.findings.of_chains).clone();
         health.problems.extend(problems);
         health.warnings.extend(warnings);
         let chains = self.with_roster(|cluster| cluster.chains().count());

@@ -12,7 +12,7 @@ const PROBE_MEMORY: Duration = Duration::from_secs(3);
 impl<P: Operate> Context<P> {
     /// Returns why this node is not ready, unless it is.
     pub fn unready(&self) -> Option<Unready> {
-        let probed = *lock(&self.failed_probe);
+        let probed = *lock(&self.findings.failed_probe);
         let probed = probed.filter(|(_, at)| at.elapsed() < PROBE_MEMORY);
         self.unready_before_probe().or(probed.map(|(unready, _)| unready))
     }
@@ -25,7 +25,7 @@ impl<P: Operate> Context<P> {
 
     /// Records what a health probe has found.
     pub fn note_probe(&self, unready: Option<Unready>) {
-        *lock(&self.failed_probe) = unready.map(|unready| (unready, Instant::now()));
+        *lock(&self.findings.failed_probe) = unready.map(|unready| (unready, Instant::now()));
     }
 
     /// See [`Backend::peers`](crate::resp::Backend::peers).

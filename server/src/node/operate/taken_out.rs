@@ -19,7 +19,7 @@ pub(crate) async fn watch_taken_out<P: Operate>(node: Arc<Context<P>>) {
     loop {
         let before = nodes.clone();
         update(&node, &mut nodes);
-        lock(&node.taken_out).clone_from(&nodes);
+        lock(&node.findings.taken_out).clone_from(&nodes);
         if nodes != before {
             note.save(&nodes).await;
         }

@@ -167,11 +167,11 @@ impl Backend for Node {
     }
 
     fn report(&self, problems: Vec<String>, warnings: Vec<String>) {
-        *lock(&self.context.of_chains) = [problems, warnings];
+        *lock(&self.context.findings.of_chains) = [problems, warnings];
     }
 
     fn report_move(&self, progress: Option<String>) {
-        *lock(&self.context.moving) = progress;
+        *lock(&self.context.findings.moving) = progress;
     }
 
     fn out_of_contact(&self) -> std::collections::BTreeSet<u32> {
