@@ -207,6 +207,8 @@ def run(stack: ExitStack, options: argparse.Namespace) -> None:
             assert any(operator.move(next(queues), phase, side) for _ in range(30))
         for queue in [queue for queue, chain in operator.chain_of.items() if chain == 0]:
             operator.move(queue)
+    # Nodes close their subscribers here, and Celery then queues its running job again.
+    with working([each for each in jobs if each.queue != "celery"]):
         subprocess.run(operator.command("chains", "remove", "2"), check=True)
     for each in jobs:
         each.check()
