@@ -117,6 +117,7 @@ pub mod chain {
 
 /// Models of the quorum ring.
 pub mod ring {
+    pub(crate) mod actor;
     pub(crate) mod groups;
     pub(crate) mod invariants;
     pub mod liveness;
@@ -124,6 +125,7 @@ pub mod ring {
     mod model;
     pub mod models;
     pub mod mutants;
+    mod pipeline;
     mod reached;
     mod reductions;
     mod setup;

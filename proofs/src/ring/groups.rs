@@ -4,13 +4,13 @@
 //! Any [`Setup`] can be run this way. The properties are those of the released actors, which see a
 //! group as its keys' messages. The reductions that are special to rings do not apply.
 
-mod actor;
-mod pipeline;
 pub(crate) mod properties;
 
-pub(crate) use actor::Actor;
+pub(crate) use super::actor::Actor;
 
+use super::actor;
 use super::model::{note_listing, note_views};
+use super::pipeline::Pipeline;
 use super::reductions::scope::is_local;
 use super::setup::Setup;
 use super::walk::LENGTHS;
@@ -24,7 +24,6 @@ use chainring_model::Without;
 use chainring_model::extension::{Extension, Packet};
 use chainring_model::grouping::Grouping;
 use chainring_model::ring::MemoryRule;
-use pipeline::Pipeline;
 use stateright::actor::{Envelope, Id};
 
 pub(crate) type Model = Checked<Actor, History>;

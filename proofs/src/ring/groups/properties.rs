@@ -1,11 +1,11 @@
 //! The properties of a system with groups: the ring's own, and one about promises in memory.
 
-use super::actor::{Actor, State, singles};
 use super::{Model, Searched};
 use crate::checker::state::System;
 use crate::checker::walk::{Invariant, Live};
 use crate::claim::{Claim, LISTED_IS_CHOSEN};
 use crate::history::History;
+use crate::ring::actor::{Actor, State, singles};
 use crate::ring::invariants::{
     are_pages_chosen, is_at_most_once, is_durable, is_held, is_one_lineage,
 };
