@@ -8,11 +8,13 @@ use crate::cli::common::secret;
 use chainring::tell;
 use chainring_tools::subscriber;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::LevelFilter;
 
 /// What is logged where nothing is asked for.
 const USUAL: &str = "info";
 
-/// The target that logs each operation with its key. It is off unless it is named.
+/// The target that logs each operation with its key. It is off unless it is named, or the level is
+/// `debug` or `trace`.
 const OPERATIONS: &str = "chainring::operations";
 
 /// The words for how much is logged.
@@ -67,8 +69,16 @@ fn filter(asked: &str) -> Result<EnvFilter, String> {
         .map_err(|error| format!("`{asked}` cannot be read: {error}"))
 }
 
+/// Switches the log of operations off, unless the filter asks for it.
 fn completed(asked: &str) -> String {
-    if asked.contains(OPERATIONS) { asked.to_string() } else { format!("{asked},{OPERATIONS}=off") }
+    let asks_for_all = |part: &str| {
+        let level = part.strip_prefix("chainring=").unwrap_or(part);
+        part == "chainring" || level.parse::<LevelFilter>().is_ok_and(|it| it > LevelFilter::INFO)
+    };
+    if asked.contains(OPERATIONS) || asked.split(',').map(str::trim).any(asks_for_all) {
+        return asked.to_string();
+    }
+    format!("{asked},{OPERATIONS}=off")
 }
 
 fn is_level(word: &str) -> bool {
@@ -79,6 +89,16 @@ fn is_level(word: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn operations_are_logged_only_by_name_or_at_a_verbose_level() {
+        for quiet in ["info", "3", "chainring=info", "warn,chainring::node=debug", "info,"] {
+            assert!(completed(quiet).ends_with("operations=off"), "{quiet}");
+        }
+        for verbose in ["debug", "TRACE", "4", "warn, chainring=trace", "chainring", OPERATIONS] {
+            assert_eq!(completed(verbose), verbose);
+        }
+    }
 
     #[test]
     fn a_mistyped_filter_is_refused_with_what_is_wrong_in_it() {
