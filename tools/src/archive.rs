@@ -194,14 +194,14 @@ impl Archive {
         Ok(Archive { manifest, name, path, _copy: copy })
     }
 
-    /// Reads all of its commands.
-    pub fn verify_keys(&self) -> Result<u64, String> {
+    /// Reads all of its commands, and checks that they have as many keys as the manifest says.
+    pub fn verify_keys(&self) -> Result<(), String> {
         let file = File::open(&self.path).map_err(|error| keys::unreadable(&self.name, &error))?;
         let mut export = MultiGzDecoder::new(BufReader::new(file));
         let (keys, named) =
             (keys::read(&self.name, &mut export, KEY_BYTES, &mut |_| Ok(()))?, self.manifest.keys);
         let differs = || format!("{} has {keys} keys, and its manifest says {named}", self.name);
-        (keys == named).then_some(keys).ok_or_else(differs)
+        (keys == named).then_some(()).ok_or_else(differs)
     }
 }
 

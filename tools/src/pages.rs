@@ -58,13 +58,47 @@ pub fn all(
 
 /// The reply to a command that reads `count` elements of a key, or fewer if so many are too much
 /// for one reply. `None` if the key, or its group, has gone since it was found.
+#[deprecated(note = "it depends on the wording of errors")]
 pub fn fitting(
+    connection: &mut Connection,
+    count: &mut u64,
+    command: impl Fn(u64) -> Cmd,
+) -> RedisResult<Option<Value>> {
+    match shrink_to_fit(connection, count, &command) {
+        Err(error) if error.detail() == Some("no such key") => Ok(None),
+        reply => reply,
+    }
+}
+
+/// Does the same as [`fitting`], and asks the server whether `key` has gone.
+pub(crate) fn fitting_page(
     connection: &mut Connection,
     key: &[u8],
     count: &mut u64,
     command: impl Fn(u64) -> Cmd,
 ) -> RedisResult<Option<Value>> {
     let mut is_repeated = false;
+    loop {
+        match shrink_to_fit(connection, count, &command) {
+            Err(error) if error.code() == Some("ERR") => {
+                if !ask::<bool>(connection, redis::cmd("EXISTS").arg(key))? {
+                    return Ok(None);
+                }
+                // The key may have been deleted and created again.
+                if std::mem::replace(&mut is_repeated, true) {
+                    return Err(error);
+                }
+            }
+            reply => return reply,
+        }
+    }
+}
+
+fn shrink_to_fit(
+    connection: &mut Connection,
+    count: &mut u64,
+    command: &dyn Fn(u64) -> Cmd,
+) -> RedisResult<Option<Value>> {
     loop {
         let error = match ask(connection, &command(*count)) {
             Ok(reply) => return Ok(Some(reply)),
@@ -73,11 +107,6 @@ pub fn fitting(
         match error.code() {
             Some("WRONGTYPE" | "NOGROUP") => return Ok(None),
             Some("ERR") if *count > 1 => *count = count.div_ceil(4),
-            Some("ERR") if !ask::<bool>(connection, redis::cmd("EXISTS").arg(key))? => {
-                return Ok(None);
-            }
-            // The key may have been deleted and created again.
-            Some("ERR") if !is_repeated => is_repeated = true,
             _ => return Err(error),
         }
     }

@@ -101,7 +101,7 @@ pub(super) fn copy(
     let (mut cursor, mut read, mut count) = (0, 0, 1);
     loop {
         let page = |count| kind.page(key, cursor, count);
-        let Some(reply) = pages::fitting(connection, key, &mut count, page)? else { break };
+        let Some(reply) = pages::fitting_page(connection, key, &mut count, page)? else { break };
         let fitting = pages::next_count(count, &reply, page_bytes).min(most);
         let (next, words) = kind.parse(reply, cursor, count)?;
         pieces.write(connection, words)?;

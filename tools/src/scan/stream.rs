@@ -90,7 +90,7 @@ impl<W: Write + ?Sized> Stream<'_, W> {
         group: Option<&[u8]>,
     ) -> RedisResult<Option<T>> {
         let ask = |_| redis::cmd("XINFO").arg(of).arg(self.key).arg(group).take();
-        let reply = pages::fitting(self.connection, self.key, &mut 1, ask)?;
+        let reply = pages::fitting_page(self.connection, self.key, &mut 1, ask)?;
         Ok(reply.map(from_redis_value).transpose()?)
     }
 
@@ -178,7 +178,7 @@ impl<W: Write + ?Sized> Stream<'_, W> {
         let (mut from, mut count) = (Some("-".to_string()), 1);
         while let Some(first) = from.take() {
             let ask = |count| page(&first, count);
-            let reply = pages::fitting(self.connection, self.key, &mut count, ask)?;
+            let reply = pages::fitting_page(self.connection, self.key, &mut count, ask)?;
             let Some(reply) = reply else { break };
             let fitting = pages::next_count(count, &reply, self.page_bytes);
             let items: Vec<Value> = parse(reply)?;
