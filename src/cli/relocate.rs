@@ -8,6 +8,7 @@ use crate::cli::common::newcomer::Listen;
 use crate::cli::common::{addresses, file::quoted, zones};
 use crate::cli::me;
 use chainring::address::Address;
+use chainring::config::Addresses;
 use chainring::members::Members;
 use clap::{ArgGroup, Args};
 use std::process::ExitCode;
@@ -62,7 +63,9 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     new.resp_listen = args.listen.resp_listen.or(new.resp_listen);
     let is_in_place = new == old;
     new.zone = args.zone.clone().or(new.zone);
-    if args.zone.is_some() {
+    // The nodes of a zone can only be respelled one after the other.
+    let zone_of = |node: &Addresses| node.zone.as_deref().map(str::to_lowercase);
+    if zone_of(&new) != zone_of(&old) {
         zones::fit(&mut new, Some(id), (&change.cluster, &addresses::tuning(&change.cluster)))?;
     }
     if new.udp != old.udp && change.known.answers(id) {
