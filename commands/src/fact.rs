@@ -64,4 +64,6 @@ pub enum Fact {
     Selects,
     /// It asks about replication, so the client's node answers it even in a transaction.
     AwaitsReplicas,
+    /// It only reads the libraries of functions, although Redis does not call it read-only.
+    ReadsFunctions,
 }

@@ -57,12 +57,12 @@ static FUNCTION: &[Spec] = &[
         "[ASYNC|SYNC]",
         "Deletes all libraries.",
     ),
-    row("function|list", -2, "noscript", list).also_reads().doc(
+    row("function|list", -2, "noscript", list).also_reads().with(&[Fact::ReadsFunctions]).doc(
         SINCE,
         "[LIBRARYNAME pattern] [WITHCODE]",
         "Describes the libraries and their functions.",
     ),
-    row("function|dump", 2, "noscript", dump).also_reads().doc(
+    row("function|dump", 2, "noscript", dump).also_reads().with(&[Fact::ReadsFunctions]).doc(
         SINCE,
         "",
         "Returns all libraries in Redis's serialization format.",
@@ -73,6 +73,7 @@ static FUNCTION: &[Spec] = &[
         "Stores the libraries of a payload of FUNCTION DUMP.",
     ),
     row("function|stats", 2, "noscript allow_busy", stats)
+        .with(&[Fact::ReadsFunctions])
         .differing("It waits for a running function, and so never shows one.")
         .doc(SINCE, "", "Counts the libraries and functions."),
     // A node answers this itself, except in a transaction.

@@ -193,9 +193,7 @@ fn item(
         let inner = Some(Box::new((call.client.user(), vec![script])));
         return Ok(Item { inner, writes: !spec.has(Fact::ReadOnlyScript), ..item });
     }
-    let lists_functions =
-        matches!(spec.name(), "function|list" | "function|dump" | "function|stats");
-    let writes = writes && !spec.has(Fact::ReadOnlyScript) && !lists_functions;
+    let writes = writes && !spec.has(Fact::ReadOnlyScript) && !spec.has(Fact::ReadsFunctions);
     let calls_function = spec.has(Fact::CallsFunction);
     let name_hash = if calls_function { hash(words[1]) } else { 0 };
     let reads = match (spec.may_block(), writes) {
