@@ -1,5 +1,13 @@
 //! What only the `chainring` program needs. Any release may change or remove it.
 
+use crate::local::Processes;
+use std::process::ExitStatus;
+
+/// Kills a node with SIGKILL. Returns its exit status if it had ended by itself.
+pub fn end_node(processes: &mut Processes, id: u32) -> Result<Option<ExitStatus>, String> {
+    processes.end(id)
+}
+
 /// Returns the HTTP port of a node whose cluster file names none.
 pub fn default_http_port(node: u32) -> u16 {
     crate::config::Http::default_port(node)

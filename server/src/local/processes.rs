@@ -162,7 +162,7 @@ impl Processes {
     }
 
     /// Kills a node with SIGKILL. Returns its exit status if it had ended by itself.
-    pub fn end(&mut self, id: u32) -> Result<Option<ExitStatus>, String> {
+    pub(crate) fn end(&mut self, id: u32) -> Result<Option<ExitStatus>, String> {
         let place = self.children.iter().position(|(child, _)| *child == id);
         let place = place.ok_or(format!("node {id} does not run"))?;
         let (_, mut child) = self.children.remove(place);

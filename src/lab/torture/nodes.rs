@@ -9,6 +9,7 @@ use crate::cli::{leave, status};
 use crate::lab::replay;
 use chainring::config::{self, Cluster, NodeConfig, Protocol, TimeoutsConfig};
 use chainring::internal::DATA_DIFFERS;
+use chainring::internal::end_node;
 use chainring::local::links::Links;
 use chainring::local::network::Network;
 use chainring::local::processes::{How, Processes};
@@ -210,7 +211,7 @@ impl Nodes {
 
     /// Kills a node's process, and notes if that had ended by itself.
     fn end_process(&mut self, id: u32) -> Result<(), String> {
-        let earlier = self.processes.end(id)?;
+        let earlier = end_node(&mut self.processes, id)?;
         let complaint = earlier.and_then(|status| self.judge_exit(id, status));
         self.crashes.extend(complaint);
         Ok(())
@@ -356,7 +357,8 @@ impl Nodes {
             std::thread::sleep(Duration::from_millis(10));
         }
         self.doors.set(&self.cluster);
-        let has_refused = self.processes.end(id)?.is_some_and(|status| status.code() == Some(1));
+        let has_refused =
+            end_node(&mut self.processes, id)?.is_some_and(|status| status.code() == Some(1));
         let log = std::fs::read_to_string(self.processes.log(id)).unwrap_or_default();
         if has_refused && log.contains("has forgotten this node") {
             return Ok(());
