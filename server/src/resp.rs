@@ -116,7 +116,6 @@ pub use backend::{Failure, ReadSnapshot, Run};
 pub(crate) use events::Events;
 pub use executor::Executor as Chains;
 pub(crate) use executor::Executor;
-pub(crate) use executor::memory::used_memory;
 pub use guard::Authenticator;
 pub use manual::commands_md;
 pub(crate) use metrics::ServerMetrics;

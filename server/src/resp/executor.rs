@@ -17,7 +17,7 @@ mod delivery;
 mod detached;
 mod large_reads;
 mod maps;
-pub(super) mod memory;
+mod memory;
 mod moves;
 mod relay;
 mod sharing;

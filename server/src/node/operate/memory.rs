@@ -6,7 +6,7 @@
 use super::greeting::MEMORY;
 use super::{Context, Operate};
 use crate::config::Settings;
-use crate::resp::{Executor, used_memory};
+use crate::resp::Executor;
 use chainring_commands::limits::Memory;
 use chainring_model::front::admission::smallest;
 use chainring_runtime::transport::Transport;
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// A node whose loop takes so many turns in an interval would soon fault its freed memory in again.
-/// It returns that less often, unless it uses more than half of its `memory`.
+/// It returns that less often.
 const BUSY_TURNS: u64 = 100;
 const BUSY_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -29,9 +29,7 @@ pub(crate) async fn watch_memory<P: Operate>(node: Arc<Context<P>>, executor: Ex
         executor.set_smallest_memory(node.smallest_memory());
         let turns = node.activity.turns();
         tokio::time::sleep(INTERVAL).await;
-        let is_idle = node.activity.turns() - turns < BUSY_TURNS;
-        let is_short = || used_memory() > Some(u64::from(node.members.memory.0) << 19);
-        if is_idle || released.elapsed() >= BUSY_INTERVAL || is_short() {
+        if node.activity.turns() - turns < BUSY_TURNS || released.elapsed() >= BUSY_INTERVAL {
             allocator::release();
             released = Instant::now();
         }

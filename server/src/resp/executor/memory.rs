@@ -36,19 +36,19 @@ impl MemoryLimit {
     /// When the text is not a size, or the system does not report memory use.
     pub fn parse(word: &[u8]) -> Result<u64, &'static str> {
         let bytes = bytes(word).ok_or("argument must be a memory value")?;
-        used_memory().map(|_| bytes).ok_or("this system does not report the memory of a process")
+        used().map(|_| bytes).ok_or("this system does not report the memory of a process")
     }
 
     pub fn is_exceeded(&self) -> bool {
         let limit @ 1.. = self.get() else { return false };
         let mut measured = lock(&self.measured);
         measured.take_if(|(at, _)| at.elapsed() > FRESH);
-        measured.get_or_insert_with(|| (Instant::now(), used_memory().unwrap_or(0))).1 > limit
+        measured.get_or_insert_with(|| (Instant::now(), used().unwrap_or(0))).1 > limit
     }
 }
 
 /// Returns `used_memory`: the resident memory of the process, without mapped files.
-pub(crate) fn used_memory() -> Option<u64> {
+fn used() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
     Some(line.strip_suffix("kB")?.trim().parse::<u64>().ok()? * 1024)
