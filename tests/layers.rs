@@ -332,7 +332,7 @@ fn the_library_and_the_program_import_downward_only() {
     assert_layered(
         "server/src",
         &[],
-        &[&lowest, &base, &["config"], &["internal", "members"], &["local", "node"]],
+        &[&lowest, &base, &["config"], &["members"], &["local", "node"], &["internal"]],
     );
 }
 

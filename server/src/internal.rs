@@ -1,6 +1,6 @@
 //! What only the `chainring` program needs. Any release may change or remove it.
 
-use crate::local::Processes;
+use crate::local::processes::Processes;
 use std::process::ExitStatus;
 
 /// Kills a node with SIGKILL. Returns its exit status if it had ended by itself.
@@ -14,4 +14,4 @@ pub fn default_http_port(node: u32) -> u16 {
 }
 
 /// What a node logs and reports when its data differs from another member's.
-pub const DATA_DIFFERS: &str = "data differs from that of";
+pub const DATA_DIFFERS: &str = crate::status::DATA_DIFFERS;

@@ -24,6 +24,9 @@ pub fn me() -> String {
     word.map_or_else(|| "chainring".to_string(), Into::into)
 }
 
+/// What a node logs and reports when its data differs from another member's.
+pub(crate) const DATA_DIFFERS: &str = "data differs from that of";
+
 /// When the disk of a node was nearly full, it is so until the node has room for so many bytes.
 pub(crate) const ENOUGH_ROOM: u64 = 288 << 20;
 

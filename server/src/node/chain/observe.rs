@@ -9,11 +9,11 @@ mod spans;
 
 pub(crate) use monitor::Snapshot;
 
-use crate::internal::DATA_DIFFERS;
 use crate::node::chain::ChainProtocol;
 use crate::node::observe::suspicions::SuspicionLog;
 use crate::node::observe::{ActorStatus, Observe};
 use crate::node::protocol::{Protocol, Role};
+use crate::status::DATA_DIFFERS;
 use crate::status::Learning;
 use chainring_commands::import_state::ImportState;
 use chainring_model::chain::{ChainState, Msg, Place as Progress, Report, Transfer, View};

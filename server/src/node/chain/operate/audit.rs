@@ -4,12 +4,12 @@
 
 use super::digests::{BUCKETS, Range};
 use super::lineage::Lineage;
-use crate::internal::DATA_DIFFERS;
 use crate::node::chain::ChainProtocol;
 use crate::node::chain::observe::Snapshot;
 use crate::node::observe::ActorStatus;
 use crate::node::operate::{AuditLink, Context};
 use crate::node::protocol::Role;
+use crate::status::DATA_DIFFERS;
 use crate::status::{NodeHealth, me};
 use crate::tasks::spawn_blocking;
 use chainring_model::chain::audit::{self, Auditor, AuditorState, Finding};
