@@ -13,9 +13,16 @@ use std::{fs, io};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 /// What protocols are not made of: mechanisms have mutants of their own, and which messages are
-/// obsolete the checker alone asks. `shipped.rs` has settings and no handler.
-const LEFT_OUT: [&str; 6] =
-    ["mechanism.rs", "mutants.rs", "obsolete.rs", "prune.rs", "shipped.rs", "tests.rs"];
+/// obsolete the checker alone asks. `shipped.rs` has settings and `sources.rs` a list of files.
+const LEFT_OUT: [&str; 7] = [
+    "mechanism.rs",
+    "mutants.rs",
+    "obsolete.rs",
+    "prune.rs",
+    "shipped.rs",
+    "sources.rs",
+    "tests.rs",
+];
 
 /// What models, schedules and simulations are made of.
 const CHECKED: [&str; 5] = [
