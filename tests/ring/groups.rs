@@ -1,13 +1,16 @@
 //! Reads and writes of many keys, which travel between a ring's nodes in groups.
 
 use super::deletes::info;
-use crate::harness::{Cluster, Protocol, answer, eventually};
+use super::logged;
+use crate::harness::{Cluster, Protocol, Setup, answer, eventually};
 use chainring_model::ring::{Ballot, Key, Memory, Row};
 use chainring_model::store::Store;
 use chainring_runtime::disk::Disks;
 use chainring_runtime::journal::{Journal, JournalOptions};
 use chainring_runtime::store::{LmdbDisk, LmdbOptions, whose};
 use redis::Commands;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 
 /// More keys than one group takes.
 const KEYS: usize = 600;
@@ -73,6 +76,51 @@ fn a_key_that_has_expired_is_not_read_in_a_group() {
     std::thread::sleep(std::time::Duration::from_millis(2)); // the time itself is the condition
     let found: Vec<Option<String>> = answer(|| connection.mget(&["key:2", "brief", "key:3"]));
     assert_eq!(found, [values(0)[2].clone(), None, values(0)[3].clone()]);
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn the_log_of_operations_has_each_key_of_a_group() {
+    let log = Some("info,chainring::operations=debug");
+    let cluster = Cluster::set_up(Setup { protocol: Protocol::Ring, log, ..Setup::default() });
+    cluster.until_newest_level();
+    let mut rounds = 0;
+    eventually("keys are written in groups", || {
+        rounds += 1;
+        write(&cluster, 0, 0);
+        info(&cluster, 0, "keys_written_in_groups") > 0
+    });
+    let written = values(0).iter().flatten().count();
+    // The gateway names the command, and each replica of a majority names the change.
+    eventually("writes are logged", || logged(&cluster, "write success") >= rounds * written);
+    eventually("replicas have logged", || logged(&cluster, "create success") >= 2 * written);
+    reads(&cluster, 0, 0);
+    eventually("reads are logged", || logged(&cluster, "read success") >= 3 * written);
+}
+
+/// Four times as many writes wait as the gateway has request slots.
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn writes_that_wait_for_request_slots_still_travel_in_groups() {
+    const CLIENTS: usize = 64;
+    const DEPTH: usize = 64;
+    let cluster = Cluster::of(Protocol::Ring, 3);
+    cluster.until_newest_level();
+    // A stall of the disk lets waiting writes go on alone, so one round may not do.
+    eventually("nearly all writes of a round are in groups", || {
+        let before = info(&cluster, 0, "keys_written_in_groups");
+        let clients = Vec::from_iter((0..CLIENTS).map(|client| {
+            let mut socket = TcpStream::connect(cluster.resp[0]).unwrap();
+            let sets = (0..DEPTH).map(|n| format!("SET key:{client}:{n} v\r\n"));
+            socket.write_all(format!("{}QUIT\r\n", String::from_iter(sets)).as_bytes()).unwrap();
+            socket
+        }));
+        for mut socket in clients {
+            socket.read_to_end(&mut Vec::new()).unwrap();
+        }
+        let grouped = info(&cluster, 0, "keys_written_in_groups") - before;
+        grouped as usize >= CLIENTS * DEPTH * 9 / 10
+    });
 }
 
 /// Increments every key once, and returns which increments were acknowledged, with their results.

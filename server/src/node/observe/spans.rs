@@ -22,8 +22,8 @@ const OPEN: usize = 1024;
 
 /// How a protocol's steps become spans.
 pub(crate) struct Rules<P: Observe> {
-    /// Returns the id of a message's operation, if the message can start or end a span.
-    pub operation: fn(&P::Msg) -> Option<OpId>,
+    /// Returns the ids of the operations for which a message can start or end a span.
+    pub operations: fn(&P::Msg) -> Vec<OpId>,
     /// Starts and ends spans in response to an actor's step.
     pub observe: fn(&mut Spans, &Step<'_, P::Actor>),
 }
@@ -71,7 +71,7 @@ impl<P: Observe> WithSpans<P> {
 impl<P: Observe> Observer<P::Actor> for WithSpans<P> {
     fn wants(&self, msg: &P::Msg) -> bool {
         let is_sampled =
-            |spans: &Spans| (P::SPANS.operation)(msg).is_some_and(|id| spans.samples(id));
+            |spans: &Spans| (P::SPANS.operations)(msg).into_iter().any(|id| spans.samples(id));
         self.observer.wants(msg) || self.spans.as_ref().is_some_and(is_sampled)
     }
 

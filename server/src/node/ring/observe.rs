@@ -10,7 +10,7 @@ mod rewrites;
 mod spans;
 mod tombstones;
 
-pub(super) use log::is_on as logs_operations;
+pub(super) use log::log_outcome;
 pub(crate) use repairs::Repairs;
 
 use crate::node::observe::suspicions::SuspicionLog;
@@ -23,7 +23,7 @@ use chainring_model::coordinator;
 use chainring_model::encoding::Route;
 use chainring_model::extension::Packet::Released;
 use chainring_model::ring::encoding::Message;
-use chainring_model::ring::{Msg, Report, RingState, Timer, View};
+use chainring_model::ring::{Content, Msg, Report, RingState, Timer, View};
 use chainring_runtime::driver::{Event, Step};
 use deadlines::Deadlines;
 use rewrites::Rewrites;
@@ -33,6 +33,13 @@ use std::sync::{Arc, Mutex};
 
 /// A step of any ring actor.
 type StepOf<'a> = Step<'a, <RingProtocol as Protocol>::Actor>;
+
+/// Returns the messages of single keys that a step has received, without the contents that a group
+/// leaves out.
+fn received(step: &StepOf<'_>) -> Vec<Msg> {
+    let Event::Deliver { msg, .. } = step.event else { return Vec::new() };
+    msg.singles(|_| Content::default())
+}
 
 /// The published status of a ring actor. Each role fills in only its own fields.
 #[derive(Clone, Debug, Default)]
@@ -188,13 +195,13 @@ impl Observe for RingProtocol {
         }
     }
 
-    /// Skips the messages of single operations, which change no status, unless they carry an expiry
+    /// Skips the messages of operations, which change no status, unless they carry an expiry
     /// time or the operation log is on.
     fn affects_status(msg: &Self::Msg) -> bool {
         if deadlines::brought(msg).next().is_some() {
             return true;
         }
-        let Some(msg) = msg.released() else { return false };
+        let Some(msg) = msg.released() else { return log::is_on() };
         match msg {
             Msg::Read(_) | Msg::Prepare(_) | Msg::Accept(_) => log::is_on_for_nodes(),
             Msg::Invoke(_) | Msg::Vote(_) | Msg::Promise(_) | Msg::Accepted(_) => log::is_on(),

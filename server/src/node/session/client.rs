@@ -357,6 +357,11 @@ impl<P: Traffic> GatewayClient<P> {
         outcome
     }
 
+    /// Returns the number of free request slots.
+    pub fn free_slots(&self) -> usize {
+        self.0.lanes.available_permits()
+    }
+
     /// Submits small batches of writes in the one message that `pack` makes of their ids. Returns
     /// where their outcomes arrive, or `None` if there are not `count` free request slots.
     pub fn invoke_group(

@@ -11,7 +11,8 @@ use chainring_model::kv::{Op, OpId};
 use chainring_runtime::driver::{Event, Step};
 use stateright::actor::Command;
 
-pub(super) const RULES: Rules<ChainProtocol> = Rules { operation, observe };
+pub(super) const RULES: Rules<ChainProtocol> =
+    Rules { operations: |msg| Vec::from_iter(operation(msg)), observe };
 
 fn operation(msg: &Msg) -> Option<OpId> {
     match msg {

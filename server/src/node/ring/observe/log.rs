@@ -8,10 +8,11 @@
 //! The log is derived from observed steps, so the actors are not involved. While the target is off,
 //! it costs one check of a flag.
 
-use super::StepOf;
+use super::{StepOf, received};
 use chainring_commands::{Answer, Answers, register};
 use chainring_model::extension::Packet::Released;
-use chainring_model::kv::{Key, Op, Outcome, Refusal};
+use chainring_model::grouping::Single;
+use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal};
 use chainring_model::ring::msg::{Accept, Invoke, Prepare, Promise, Read, Return, Vote};
 use chainring_model::ring::{Ballot, Content, Msg};
 use chainring_runtime::driver::Event;
@@ -39,45 +40,53 @@ impl ObserverState {
         if !is_on() {
             return;
         }
-        if let Event::Deliver { msg: Released(Msg::Invoke(Invoke { id, key, op })), .. } =
-            step.event
-        {
-            self.invoked.insert(id.lane, (id.seq, key.clone(), op.clone()));
+        for msg in received(step) {
+            if let Msg::Invoke(Invoke { id, key, op }) = msg {
+                self.invoked.insert(id.lane, (id.seq, key, op));
+            }
         }
         for command in step.out {
             let Command::Send(_, Released(Msg::Return(Return { id, outcome }))) = command else {
                 continue;
             };
             let Some((seq, key, op)) = self.invoked.remove(&id.lane) else { continue };
-            if seq != id.seq {
-                continue;
-            }
-            for (what, why) in results(&op, outcome) {
-                match why {
-                    None => tracing::info!(target: TARGET, op = ?id, ?key, "{what} success"),
-                    Some(why) => tracing::info!(target: TARGET, op = ?id, ?key, why, "{what} fail"),
-                }
+            if seq == id.seq {
+                log_outcome(*id, &key, &op, outcome);
             }
         }
     }
 
-    /// Logs how a replica answers a read, prepare or accept in this step.
+    /// Logs how a replica answers each read, prepare or accept in this step.
     pub(super) fn node(&mut self, step: &StepOf<'_>) {
         if !is_on_for_nodes() {
             return;
         }
-        let Event::Deliver { msg: Released(msg), .. } = step.event else { return };
+        let Event::Deliver { msg, .. } = step.event else { return };
+        let sent = step.out.iter().filter_map(|command| match command {
+            Command::Send(dst, answer) => Some((*dst, answer)),
+            _ => None,
+        });
+        // Reads and promises change no content, so the state after the step serves as well.
+        for Single { received, sent } in Single::split(step.state, Some(msg), sent) {
+            let mut answers = sent.iter().map(|(_, answer)| answer);
+            if let Some(msg) = &received {
+                self.answered(
+                    step.id.into(),
+                    msg,
+                    answers.rfind(|it| !matches!(it, Msg::Outbid(_))),
+                );
+            }
+        }
+    }
+
+    /// Logs a replica's answer to the message of one key.
+    fn answered(&mut self, replica: usize, msg: &Msg, answer: Option<&Msg>) {
         let (Msg::Read(Read { id, key, .. })
         | Msg::Prepare(Prepare { id, key, .. })
         | Msg::Accept(Accept { id, key, .. })) = msg
         else {
             return;
         };
-        let replica = usize::from(step.id);
-        let answer = step.out.iter().find_map(|command| match command {
-            Command::Send(_, answer) => answer.released(),
-            _ => None,
-        });
         let fail = |what: &str, why: &str| {
             tracing::debug!(target: TARGET, replica, op = ?id, ?key, why, "{what} fail");
         };
@@ -120,8 +129,21 @@ impl ObserverState {
     }
 }
 
+/// Logs the outcome of an operation, or of each command of a batch.
+pub(in crate::node::ring) fn log_outcome(id: OpId, key: &Key, op: &Op, outcome: &Outcome) {
+    if !is_on() {
+        return;
+    }
+    for (what, why) in results(op, outcome) {
+        match why {
+            None => tracing::info!(target: TARGET, op = ?id, ?key, "{what} success"),
+            Some(why) => tracing::info!(target: TARGET, op = ?id, ?key, why, "{what} fail"),
+        }
+    }
+}
+
 /// Returns whether gateways log the outcomes of operations.
-pub(in crate::node::ring) fn is_on() -> bool {
+pub(super) fn is_on() -> bool {
     tracing::enabled!(target: TARGET, Level::INFO)
 }
 

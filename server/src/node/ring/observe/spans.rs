@@ -1,35 +1,24 @@
 //! The tracing spans of an operation in a ring: one at the gateway, and one for each `read`,
 //! `prepare` and `accept` that a replica handles.
 
-use super::StepOf;
 use super::log::word;
+use super::{StepOf, received};
 use crate::node::observe::spans::{Rules, Spans};
 use crate::node::ring::RingProtocol;
 use chainring_model::extension::Packet::{self, Released};
 use chainring_model::kv::OpId;
-use chainring_model::ring::Msg;
-use chainring_runtime::driver::Event;
+use chainring_model::ring::{Content, Msg};
 use stateright::actor::Command;
 
-pub(super) const RULES: Rules<RingProtocol> = Rules { operation, observe };
+pub(super) const RULES: Rules<RingProtocol> = Rules { operations, observe };
 
-fn operation(msg: &Packet<Msg>) -> Option<OpId> {
-    match msg.released()? {
-        Msg::Invoke(invoke) => Some(invoke.id),
-        Msg::Read(read) => Some(read.id),
-        Msg::Vote(vote) => Some(vote.id),
-        Msg::Prepare(prepare) => Some(prepare.id),
-        Msg::Promise(promise) => Some(promise.id),
-        Msg::Accept(accept) => Some(accept.id),
-        Msg::Accepted(accepted) => Some(accepted.id),
-        _ => None,
-    }
+fn operations(msg: &Packet<Msg>) -> Vec<OpId> {
+    msg.singles(|_| Content::default()).iter().filter_map(Msg::operation).collect()
 }
 
 fn observe(spans: &mut Spans, step: &StepOf<'_>) {
-    if let Event::Deliver { msg: packet @ Released(msg), .. } = step.event
-        && let Some(id) = operation(packet).filter(|id| spans.samples(*id))
-    {
+    for msg in received(step) {
+        let Some(id) = msg.operation().filter(|id| spans.samples(*id)) else { continue };
         match msg {
             Msg::Invoke(invoke) => spans.invoke(id, word(&invoke.op)),
             Msg::Read(_) => spans.step(id, "read"),

@@ -101,7 +101,7 @@ pub(super) async fn gather(
             }
         }
         queues.take_ready(now, &mut ready);
-        groups.write(&mut ready, &unknown, |batch, outcome| {
+        groups.write(&mut ready, &unknown, now, |batch, outcome| {
             let outcome = outcome.map(|outcome| (batch, outcome.unwrap_or(Outcome::Unknown)));
             in_flight.push(outcome.left_future());
         });

@@ -6,7 +6,7 @@
 use super::hedge::Hedge;
 use super::unknown_sizes::UnknownSizes;
 use crate::node::operate::Context;
-use crate::node::ring::observe::logs_operations;
+use crate::node::ring::observe::log_outcome;
 use crate::node::ring::{RingProtocol, machine};
 use crate::node::session::batches::Runs;
 use crate::resp::LARGE;
@@ -17,7 +17,7 @@ use chainring_model::ring::group::{
 };
 use chainring_model::ring::msg::Invoke;
 use stateright::actor::Id;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -52,7 +52,8 @@ pub(super) struct KeyBatch {
     pub sent: Instant,
 }
 
-/// A node's groups of reads in flight. The gateway keeps those of writes.
+/// A node's groups of reads in flight, and the writes that wait for a group. The gateway keeps the
+/// groups of writes.
 pub(super) struct Groups {
     node: Arc<Context<RingProtocol>>,
     answers: mpsc::Receiver<(Id, Votes)>,
@@ -61,6 +62,10 @@ pub(super) struct Groups {
     /// The groups by their sequence numbers.
     in_flight: BTreeMap<u64, Group>,
     hedge: Hedge,
+    /// The writes for which there are no free request slots yet, oldest first.
+    waiting: VecDeque<KeyBatch>,
+    /// When the last group of writes left, or the first of `waiting` began to wait.
+    progress: Instant,
 }
 
 struct Group {
@@ -79,16 +84,20 @@ impl Groups {
     pub fn new(node: Arc<Context<RingProtocol>>) -> Self {
         let (queue, answers) = mpsc::channel(ANSWERS);
         node.clients[0].on_votes(move |src, votes| _ = queue.try_send((src, votes)));
-        Groups { node, answers, newest: 0, in_flight: BTreeMap::new(), hedge: Hedge::default() }
+        Groups {
+            node,
+            answers,
+            newest: 0,
+            in_flight: BTreeMap::new(),
+            hedge: Hedge::default(),
+            waiting: VecDeque::new(),
+            progress: Instant::now(),
+        }
     }
 
-    /// Tells whether the node sends groups. In a cold store all keys would wait for the disk. The
-    /// log of operations and the spans of traces come from the steps of single keys.
+    /// Tells whether the node sends groups. In a cold store all keys would wait for the disk.
     fn are_in_use(&self) -> bool {
-        self.node.level.in_use().groups_keys()
-            && !self.node.activity.is_cold.load(Relaxed)
-            && !logs_operations()
-            && !self.node.members.tuning.has_spans()
+        self.node.level.in_use().groups_keys() && !self.node.activity.is_cold.load(Relaxed)
     }
 
     fn is_small(&self, batch: &KeyBatch) -> bool {
@@ -97,47 +106,73 @@ impl Groups {
             && self.node.registry.sizes().of(&batch.key) == 0
     }
 
-    /// Submits those of `batches` that can be written in groups, and leaves the others there. Calls
-    /// `begun` with each, and with where its outcome arrives. Even a single write saves a sync.
+    /// Takes those of `batches` that can be written in groups, and leaves the others there. Submits
+    /// as many as there are request slots for, and calls `begun` with each, and with where its
+    /// outcome arrives. Even a single write saves a sync.
     pub fn write(
-        &self,
+        &mut self,
         batches: &mut Vec<KeyBatch>,
         unknown: &UnknownSizes,
+        now: Instant,
         mut begun: impl FnMut(KeyBatch, oneshot::Receiver<Outcome>),
     ) {
+        if self.waiting.is_empty() {
+            if batches.iter().all(|it| it.op.is_read()) {
+                return;
+            }
+            self.progress = now;
+        }
         // A group would first wait for this node's replica.
         let is_held = self.node.activity.holds_writes.load(Relaxed);
-        if batches.iter().all(|it| it.op.is_read()) || !self.are_in_use() || is_held {
-            return;
+        if !self.are_in_use() || is_held {
+            return batches.extend(self.waiting.drain(..));
         }
+        let mut waiting = std::mem::take(&mut self.waiting);
         let may_join =
             |it: &mut KeyBatch| !it.op.is_read() && self.is_small(it) && !unknown.includes(&it.key);
-        let mut members: Vec<_> = batches.extract_if(.., may_join).collect();
-        while !members.is_empty() {
-            let count = members.len().min(MAX_KEYS);
-            let invoke = |(id, it): (&OpId, &KeyBatch)| Invoke {
-                id: *id,
-                key: it.key.clone(),
-                op: it.op.clone(),
-            };
-            let pack = |ids: &[OpId]| {
-                Packet::Extension(Extension::InvokeKeys(
-                    ids.iter().zip(&members).map(invoke).collect(),
-                ))
-            };
-            let Some(outcomes) = self.node.clients[0].invoke_group(count, pack) else { break };
-            members.drain(..count).zip(outcomes).for_each(|(batch, outcome)| begun(batch, outcome));
-            if let Some(gateway) = self.node.gateway(0) {
-                gateway.update(|status| status.keys_written_in_groups += count as u64);
-            }
+        waiting.extend(batches.extract_if(.., may_join));
+        while let Some(outcomes) = self.submit(&waiting) {
+            self.progress = now;
+            waiting.drain(..outcomes.len()).zip(outcomes).for_each(|(it, end)| begun(it, end));
         }
-        batches.append(&mut members);
+        // Single operations are refused if those ahead of them time out, so no write waits twice.
+        if self.end_of_wait() <= now {
+            batches.extend(waiting.drain(..));
+        }
+        self.waiting = waiting;
+    }
+
+    /// Submits the first of `waiting` as one group, and returns where their outcomes arrive.
+    fn submit(&self, waiting: &VecDeque<KeyBatch>) -> Option<Vec<oneshot::Receiver<Outcome>>> {
+        let client = &self.node.clients[0];
+        let count = waiting.len().min(MAX_KEYS).min(client.free_slots());
+        if count == 0 {
+            return None;
+        }
+        let invoke = |(id, it): (&OpId, &KeyBatch)| Invoke {
+            id: *id,
+            key: it.key.clone(),
+            op: it.op.clone(),
+        };
+        let outcomes = client.invoke_group(count, |ids| {
+            Packet::Extension(Extension::InvokeKeys(ids.iter().zip(waiting).map(invoke).collect()))
+        })?;
+        if let Some(gateway) = self.node.gateway(0) {
+            gateway.update(|status| status.keys_written_in_groups += count as u64);
+        }
+        Some(outcomes)
+    }
+
+    /// Returns when the waiting writes go on alone, unless a request slot comes free before.
+    fn end_of_wait(&self) -> Instant {
+        self.progress + self.node.clients[0].deadline() / 8
     }
 
     /// Sends those of `batches` that can be read in groups, and leaves the others there. A single
-    /// read gains nothing from a group.
+    /// read gains nothing from a group. A read's span comes from the gateway, which a group of reads
+    /// does not pass.
     pub fn read(&mut self, batches: &mut Vec<KeyBatch>) {
-        if batches.len() < 2 || !self.are_in_use() {
+        if batches.len() < 2 || !self.are_in_use() || self.node.members.tuning.has_spans() {
             return;
         }
         let may_join = |it: &mut KeyBatch| it.op.is_read() && self.is_small(it);
@@ -183,7 +218,10 @@ impl Groups {
         (src, votes): (Id, Votes),
         mut end: impl FnMut(KeyBatch, Option<Outcome>),
     ) {
-        let (seq, node, mut chosen) = (votes.id.seq, &self.node, 0);
+        let id = votes.id;
+        let seq = id.seq;
+        let node = &self.node;
+        let mut chosen = 0;
         let Some(group) = self.in_flight.get_mut(&seq) else { return };
         let Group { read, batches, spare, unanswered, .. } = group;
         *unanswered = unanswered.saturating_sub(1);
@@ -195,7 +233,9 @@ impl Groups {
             let replies =
                 machine::read(batch, &it.key, value.as_ref(), |run| node.inputs.with_inputs(run));
             chosen += 1;
-            end(it, Some(Outcome::of_runs(replies.into_iter().map(Some).collect())));
+            let outcome = Outcome::of_runs(replies.into_iter().map(Some).collect());
+            log_outcome(id, &it.key, &it.op, &outcome);
+            end(it, Some(outcome));
         });
         if let Some(gateway) = node.gateway(0) {
             gateway.update(|status| status.keys_read_in_groups += chosen);
@@ -210,11 +250,12 @@ impl Groups {
         }
     }
 
-    /// Returns when a group asks further replicas, or stops waiting.
+    /// Returns when a group asks further replicas, or when a group or a write stops waiting.
     pub fn due(&self) -> Option<Instant> {
         self.in_flight
             .values()
             .map(|it| if it.spare.is_empty() { it.due } else { it.spare_due })
+            .chain(self.waiting.front().map(|_| self.end_of_wait()))
             .min()
     }
 
