@@ -19,7 +19,8 @@ use packing::released;
 use stateright::actor::{Actor, Command, Id, Out};
 use std::borrow::Cow;
 
-/// An actor of a ring that handles extensions. Without any, it takes the wrapped actor's steps.
+/// An actor of a ring that handles extensions. Without any, it takes the wrapped actor's steps,
+/// except that a gateway also heeds late refusals.
 #[derive(Clone, Debug)]
 pub struct Grouping<S, M = Intact> {
     pub actor: RingActor<S, M>,

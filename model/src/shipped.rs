@@ -41,6 +41,9 @@ pub enum Feature {
     Repairs,
     /// Ring: a key that cannot be repaired or purged is rewritten under a new ballot.
     Rewrites,
+    /// Ring: clients send their writes in groups, and replicas then keep promises in memory. The
+    /// released [`RingActor`](ring::RingActor) cannot do that.
+    Groups,
 }
 
 impl Feature {
@@ -64,6 +67,7 @@ impl Feature {
         Feature::Sweeps,
         Feature::Repairs,
         Feature::Rewrites,
+        Feature::Groups,
     ];
 
     /// Returns the name that `chainring check --list` prints.
@@ -81,6 +85,7 @@ impl Feature {
             Feature::Sweeps => "purges",
             Feature::Repairs => "repairs",
             Feature::Rewrites => "rewrites",
+            Feature::Groups => "groups",
         }
     }
 }
@@ -137,7 +142,11 @@ impl<M: Mechanisms> ChainActors<M> {
             Feature::Backoff => {
                 (self.timeouts.resend_doublings, self.timeouts.views.doublings) = (0, 0);
             }
-            Feature::Riders | Feature::Sweeps | Feature::Repairs | Feature::Rewrites => {}
+            Feature::Riders
+            | Feature::Sweeps
+            | Feature::Repairs
+            | Feature::Rewrites
+            | Feature::Groups => {}
         }
         self
     }
@@ -154,7 +163,11 @@ impl<M: Mechanisms> ChainActors<M> {
             Feature::Probes => !self.probes,
             Feature::Complaints => unheard.is_none(),
             Feature::Backoff => *resend_doublings == 0 || views.doublings == 0,
-            Feature::Riders | Feature::Sweeps | Feature::Repairs | Feature::Rewrites => false,
+            Feature::Riders
+            | Feature::Sweeps
+            | Feature::Repairs
+            | Feature::Rewrites
+            | Feature::Groups => false,
         };
         Feature::OF_CHAIN.iter().copied().filter(is_off).collect()
     }
@@ -200,13 +213,14 @@ pub struct RingActors<M> {
     recent: usize,
     attempts: Option<u32>,
     rewrites: bool,
+    groups: bool,
     mechanisms: M,
 }
 
 impl<M: Mechanisms> RingActors<M> {
     /// Creates a builder with all features on. Registers remember `recent` operations.
     pub fn new(timeouts: ring::Timeouts, recent: usize, mechanisms: M) -> Self {
-        RingActors { timeouts, recent, attempts: None, rewrites: true, mechanisms }
+        RingActors { timeouts, recent, attempts: None, rewrites: true, groups: true, mechanisms }
     }
 
     /// Limits the number of ballots that a gateway tries for one operation.
@@ -223,6 +237,7 @@ impl<M: Mechanisms> RingActors<M> {
             Feature::Sweeps => self.timeouts.sweep = None,
             Feature::Repairs => self.timeouts.repair = None,
             Feature::Rewrites => self.rewrites = false,
+            Feature::Groups => self.groups = false,
             Feature::MinCopies
             | Feature::Retention
             | Feature::LeaseWhenAlone
@@ -242,6 +257,7 @@ impl<M: Mechanisms> RingActors<M> {
             Feature::Sweeps => self.timeouts.sweep.is_none(),
             Feature::Repairs => self.timeouts.repair.is_none(),
             Feature::Rewrites => !self.rewrites,
+            Feature::Groups => !self.groups,
             Feature::MinCopies
             | Feature::Retention
             | Feature::LeaseWhenAlone
@@ -305,7 +321,8 @@ mod tests {
             let less = all.clone().without(*feature);
             assert_eq!(less.switched_off(), [*feature]);
             let node = |it: &RingActors<_>| format!("{:?}", it.node::<Disk>(Some(7.into())));
-            assert_ne!(node(&all), node(&less), "{feature:?}");
+            // A replica handles groups whenever a client sends them.
+            assert_eq!(node(&all) == node(&less), *feature == Feature::Groups, "{feature:?}");
         }
     }
 }

@@ -17,6 +17,7 @@ use crate::checker::run::{Options, Report, Search, breadth_first, depth_first, s
 use crate::checker::state::{CheckedState, Internable};
 use crate::claim::Claim;
 use crate::history::Recorder;
+use crate::ring::traffic::Traffic;
 use crate::simulate::dice::Dice;
 use crate::{chain, coordinators, front, membership, ring, witness};
 use chainring_commands::internal::cold;
@@ -132,19 +133,35 @@ impl Entry {
                 setup.coordinators,
                 setup.has_batches(),
                 setup.is_reconfigurable(),
-                setup.switched_off(),
+                setup.switched_off(self.traffic(setup)),
             ),
             Subject::Coordinators(_)
             | Subject::Membership(_)
             | Subject::Witnesses(_)
             | Subject::Front(_) => return None,
         };
+        let loses_refusals = matches!(
+            &self.subject,
+            Subject::Ring(it) if self.traffic(it) == Traffic::Single && it.may_outbid(Traffic::Single)
+        );
         let absent = [
             (!has_batches).then_some("batches"),
             (coordinators == 0).then_some("coordinators"),
             (coordinators > 0 && !is_reconfigurable).then_some("changeable coordinators"),
         ];
-        Some(absent.into_iter().flatten().chain(off.into_iter().map(Feature::name)).collect())
+        let off = absent.into_iter().flatten().chain(off.into_iter().map(Feature::name));
+        Some(off.chain(loses_refusals.then_some("late refusals")).collect())
+    }
+
+    /// Returns what the clients of this model of a ring send, and what its network delivers.
+    pub(crate) fn traffic(&self, setup: &ring::Setup) -> Traffic {
+        let has_groups = match self.name {
+            name if custom::is_custom(name) => setup.is_shipped() || custom::has_groups(name),
+            // The other run of a seed has groups, but no model of its own.
+            name if name.starts_with("walk-ring-") => false,
+            name => ring::models::has_groups(name),
+        };
+        if has_groups { Traffic::Grouped } else { Traffic::Single }
     }
 
     /// Checks the liveness properties of the model, or of its mutant without the mechanism `lacks`.
@@ -161,7 +178,7 @@ impl Entry {
                 liveness::run(&model, &fair, &model.names(), options)
             }
             Subject::Ring(setup) => {
-                let (model, fair) = setup.fair(mechanisms);
+                let (model, fair) = setup.node_fair(self.traffic(setup), mechanisms);
                 let model = lacks.apply(model, lack::break_in_ring);
                 liveness::run(&model, &fair, &model.names(), options)
             }
@@ -198,7 +215,7 @@ impl Entry {
         let mechanisms = Without(lacks);
         match &self.subject {
             Subject::Chain(setup) => export(setup.fair(mechanisms)),
-            Subject::Ring(setup) => export(setup.fair(mechanisms)),
+            Subject::Ring(setup) => export(setup.node_fair(self.traffic(setup), mechanisms)),
             Subject::Coordinators(setup) => export(setup.fair(mechanisms)),
             Subject::Membership(setup) => export(setup.fair(mechanisms)),
             Subject::Witnesses(setup) => export(setup.fair(mechanisms)),
@@ -223,7 +240,9 @@ impl Entry {
         }
         let mut claims = match &self.subject {
             Subject::Chain(setup) => names(&setup.model(Without(None), Pruning::On)),
-            Subject::Ring(setup) => names(&setup.model(Without(None), Pruning::On)),
+            Subject::Ring(setup) => {
+                names(&setup.node_model(self.traffic(setup), Without(None), Pruning::On))
+            }
             Subject::Coordinators(setup) => names(&setup.model(Without(None), Pruning::On)),
             Subject::Membership(setup) => names(&setup.model(Without(None), Pruning::On)),
             Subject::Witnesses(setup) => names(&setup.model(Without(None), Pruning::On)),

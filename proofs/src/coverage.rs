@@ -10,11 +10,12 @@ mod kind;
 
 pub use kind::{Classified, Kind, note};
 
-use crate::catalogue::{self, Effort, Subject};
+use crate::catalogue::{self, Effort, Entry, Subject};
 use crate::checker::intern::fingerprint;
 use crate::checker::reduce::Pruning;
 use crate::components::group_writes;
 use crate::refinement::{Call, Steps, Verdict};
+use crate::ring::traffic::Traffic;
 use crate::simulate::dice::SeededRng;
 use crate::walk::Protocol;
 use crate::{chain, ring};
@@ -51,7 +52,7 @@ pub fn missing(protocol: Protocol, mut wanted: BTreeSet<Kind>) -> BTreeSet<Kind>
 /// Runs the fixed walks and the default models one by one, and yields the kinds that each takes.
 pub fn taken(protocol: Protocol) -> impl Iterator<Item = BTreeSet<Kind>> {
     let models = catalogue::all().into_iter().filter(|entry| entry.effort == Effort::Default);
-    let models = models.map(move |entry| search(protocol, &entry.subject));
+    let models = models.map(move |entry| search(protocol, &entry));
     let walk = move |seed| walk(protocol, seed);
     let later = (FIRST_SEEDS..protocol.fixed_seeds().end).map(walk);
     let orders = (protocol == Protocol::Ring).then_some(()).into_iter().map(|()| search_orders());
@@ -64,15 +65,15 @@ fn record<A: Classified>(call: &Call<'_, A>, _: &mut Steps) -> Verdict {
     Ok(())
 }
 
-fn record_groups(call: &Call<'_, ring::groups::Actor>, steps: &mut Steps) -> Verdict {
-    call.of_ring().map_or(Ok(()), |call| record(&call, steps))
+fn record_node(call: &Call<'_, ring::actor::Actor>, steps: &mut Steps) -> Verdict {
+    call.of_node().map_or(Ok(()), |call| record(&call, steps))
 }
 
 /// Visits `group-stop` and `group-repair`, the only models in which a ring's replica gets orders
 /// from its node.
 fn search_orders() -> BTreeSet<Kind> {
     for model in [group_writes::stop(None), group_writes::repair(None)] {
-        visit(&model.refining(record_groups, INTACT), usize::MAX);
+        visit(&model.refining(record_node, INTACT), usize::MAX);
     }
     TAKEN.take()
 }
@@ -86,12 +87,12 @@ fn walk(protocol: Protocol, seed: u64) -> BTreeSet<Kind> {
         walked.invariants.clear();
         walked.run(rng);
     } else if let Subject::Ring(setup) = &subject {
-        let model = setup.model(INTACT, Pruning::Off).refining(record, INTACT);
-        let mut walked = ring::walk::walked(setup, model);
+        let model = setup.node_model(Traffic::Single, INTACT, Pruning::Off);
+        let mut walked = ring::walk::walked(setup, model.refining(record_node, INTACT));
         walked.invariants.clear();
         walked.run(rng);
         let mut walked = ring::groups::walked(setup, None);
-        walked.model = walked.model.refining(record_groups, INTACT);
+        walked.model = walked.model.refining(record_node, INTACT);
         walked.invariants.clear();
         walked.run(SeededRng::new(!seed));
     }
@@ -99,13 +100,14 @@ fn walk(protocol: Protocol, seed: u64) -> BTreeSet<Kind> {
 }
 
 /// Visits the first states of a model, if it has actors of this protocol.
-fn search(protocol: Protocol, subject: &Subject) -> BTreeSet<Kind> {
-    match (protocol, subject) {
+fn search(protocol: Protocol, entry: &Entry) -> BTreeSet<Kind> {
+    match (protocol, &entry.subject) {
         (Protocol::Chain, Subject::Chain(setup)) => {
             visit(&setup.model(INTACT, Pruning::On).refining(record, INTACT), MAX_STATES);
         }
         (Protocol::Ring, Subject::Ring(setup)) => {
-            visit(&setup.model(INTACT, Pruning::On).refining(record, INTACT), MAX_STATES);
+            let model = setup.node_model(entry.traffic(setup), INTACT, Pruning::On);
+            visit(&model.refining(record_node, INTACT), MAX_STATES);
         }
         (Protocol::Ring, Subject::Membership(setup)) => {
             visit(&setup.model(INTACT, Pruning::On).refining(record, INTACT), MAX_STATES);

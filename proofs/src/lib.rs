@@ -130,6 +130,7 @@ pub mod ring {
     mod reductions;
     mod setup;
     pub(crate) mod simulate;
+    pub(crate) mod traffic;
     pub(crate) mod walk;
     pub mod world;
 

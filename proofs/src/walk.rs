@@ -1,12 +1,12 @@
 //! Random walks through the protocols with all production features enabled. This module implements
 //! `chainring check --walk`.
 //!
-//! A seed determines a system (nodes, clients, faults) and one run of it. Every feature of a node
-//! is on, every disk sync can be delayed, and any process may crash any number of times. The
+//! A seed determines a system (nodes, clients, faults) and one run of it. The features of a node
+//! are on, every disk sync can be delayed, and any process may crash any number of times. The
 //! model's safety properties are checked during the run. A walk can find bugs but proves nothing.
 //!
 //! A seed of a ring has a second run, in which clients write in groups and nodes keep promises in
-//! memory. The first has the released actors alone, as they run until all nodes are upgraded.
+//! memory. The first has no groups, as a ring runs until all its nodes are upgraded.
 //!
 //! The system generated from a seed is a model like any other, named `walk-ring-SEED` or
 //! `walk-chain-SEED`: see [`catalogue::find`](crate::catalogue::find).
@@ -22,6 +22,7 @@ use crate::catalogue::{Lack, Subject, custom, drawn};
 use crate::checker::reduce::Pruning;
 use crate::checker::run::Trace;
 use crate::checker::walk::{Run, Walked};
+use crate::ring::traffic::Traffic;
 use crate::runs::AnyMutant;
 use crate::simulate::dice::SeededRng;
 use crate::{chain, ring};
@@ -134,7 +135,8 @@ fn run(subject: Subject, is_bounded: bool, seed: u64, lacks: Lack) -> Run {
         }
         Subject::Ring(setup) => {
             let (setup, bounds) = bounded(setup, is_bounded, ring::walk::unbounded);
-            let walked = ring::walk::walked(&setup, lacks.ring(&setup, Pruning::Off));
+            let traffic = if is_bounded { Traffic::Grouped } else { Traffic::Single };
+            let walked = ring::walk::walked(&setup, lacks.ring(&setup, traffic, Pruning::Off));
             Walked { bounds, ..walked }.run(rng)
         }
         Subject::Coordinators(_)

@@ -78,8 +78,8 @@ fn a_browser_follows_the_guided_run_of_the_chain() {
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_browser_follows_the_guided_run_of_the_ring() {
     let wanted = [
-        "prepare n0, n1 & The code: on_prepare & The specification: prepare",
-        "propose g0 & The code: on_promise & The specification: propose",
+        "prepare n0 & The code: on_prepare_keys & The specification: prepare",
+        "propose g0 & The code: on_promise_keys & The specification: propose",
         "n1 replica x = a & n2 replica no value & accept n1 & s0 SET x a → done",
         "g0 reads; answers: n1, n2",
         "s0 GET x → a",

@@ -54,7 +54,7 @@ const USAGE: &str = "cargo xtask mutate changed | build | run [--at PART] [--sec
                      [--states N | --in CHECK] | report [--at PART] | arms [--at PART] | one CHECK";
 
 /// The score is of the models of up to so many states.
-const STATES: usize = 20_000;
+const STATES: usize = 50_000;
 
 /// The score is of so many seeds of each system.
 const SEEDS: usize = 50;

@@ -2,8 +2,8 @@
 //!
 //! Each handler checks its guards first, and saves before it answers. In `node/`, `fetch` copies
 //! ranges to a new replica, `sweep` purges tombstones, and `list` lists keys. `repair` and
-//! `rewrite` restore missed writes, and `rescue` reads the data of a lone survivor. `groups`
-//! answers for many keys at once, and `memory` keeps promises without saving them.
+//! `rewrite` restore missed writes, and `rescue` reads the data of a lone survivor. `memory`
+//! keeps promises without saving them.
 
 mod fetch;
 mod list;

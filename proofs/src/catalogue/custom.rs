@@ -23,6 +23,10 @@ const MAX_EVENTS: usize = 8;
 /// Maximum length of a value.
 const MAX_VALUE_BYTES: usize = 8;
 
+/// The setting that switches on a ring's groups, and no other feature. Only the guided run needs
+/// it, so it has no flag.
+const GROUPS: &str = "groups";
+
 /// The settings of a model. Each has the name of its flag.
 struct System {
     replicas: usize,
@@ -38,6 +42,11 @@ struct System {
 /// Returns whether a name is meant for this module.
 pub fn is_custom(name: &str) -> bool {
     name.starts_with("chain,") || name.starts_with("ring,")
+}
+
+/// Returns whether a name has the setting [`GROUPS`].
+pub(super) fn has_groups(name: &str) -> bool {
+    name.split(',').any(|setting| setting == GROUPS)
 }
 
 /// Builds the model that a name describes.
@@ -111,6 +120,7 @@ impl System {
                 "views" => views = Some(within(0, MAX_EVENTS)?),
                 "ops" => scripts.push(script(value, keys)?),
                 "all-features" if value.is_empty() => all_features = true,
+                GROUPS if value.is_empty() => {}
                 _ => {
                     return Err(format!("`{setting}` is no setting: see `chainring check --help`"));
                 }

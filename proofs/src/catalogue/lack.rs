@@ -5,7 +5,8 @@ use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::state::Internable;
 use crate::history::Recorder;
-use crate::ring::RingModel;
+use crate::ring::actor::Model as RingModel;
+use crate::ring::traffic::Traffic;
 use crate::witness::world::Node;
 use crate::{chain, machine, ring};
 use chainring_model::chain::{ChainActor, Msg as ChainMsg, Replica};
@@ -38,8 +39,8 @@ impl Lack {
     }
 
     /// Builds a ring model with this defect.
-    pub fn ring(self, setup: &ring::Setup, pruning: Pruning) -> RingModel {
-        self.apply(setup.model(self.mechanisms, pruning), break_in_ring)
+    pub fn ring(self, setup: &ring::Setup, traffic: Traffic, pruning: Pruning) -> RingModel {
+        self.apply(setup.node_model(traffic, self.mechanisms, pruning), break_in_ring)
     }
 
     /// Makes a model's actors break the rule that this mutant lacks. Returns the model unchanged if
@@ -95,9 +96,10 @@ pub(super) fn break_in_witness<H: Recorder<<Node as Actor>::Msg>>(
 /// Turns a ring model into the mutant that breaks `rule`.
 pub(super) fn break_in_ring(model: RingModel, rule: Rule) -> RingModel {
     if rule == Rule::PromiseSynced {
-        return model.sending_early(|_, it| matches!(it.msg, RingMsg::Promise(_)));
+        return model.sending_early(|_, it| matches!(it.msg.released(), Some(RingMsg::Promise(_))));
     }
     model.each_actor(|actor| {
+        let actor = &mut actor.node.actor;
         if let RingActor::Node(node) = actor {
             *node = node.clone().breaking(rule);
         }

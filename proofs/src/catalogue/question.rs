@@ -70,12 +70,13 @@ impl Entry {
         let mechanisms = lacks.mechanisms;
         macro_rules! model_of {
             ($setup:expr) => {
+                model_of!($setup.model(mechanisms, pruning), $setup.fair(mechanisms))
+            };
+            ($model:expr, $fair:expr) => {
                 match self.steps {
-                    Steps::Fair => $setup.fair(mechanisms).0.pruning(pruning),
-                    Steps::Whole | Steps::Graph => $setup.model(mechanisms, pruning),
-                    Steps::CrashPoints(order) => {
-                        $setup.model(mechanisms, pruning).crash_points(order)
-                    }
+                    Steps::Fair => $fair.0.pruning(pruning),
+                    Steps::Whole | Steps::Graph => $model,
+                    Steps::CrashPoints(order) => $model.crash_points(order),
                 }
             };
         }
@@ -86,7 +87,17 @@ impl Entry {
                 question.ask(|| lacks.apply(model_of!(setup), lack::break_in_chain), finished)
             }
             Subject::Ring(setup) => {
-                question.ask(|| lacks.apply(model_of!(setup), lack::break_in_ring), ring::finished)
+                let traffic = self.traffic(setup);
+                let model = || {
+                    model_of!(
+                        setup.node_model(traffic, mechanisms, pruning),
+                        setup.node_fair(traffic, mechanisms)
+                    )
+                };
+                question.ask(
+                    || lacks.apply(model(), lack::break_in_ring),
+                    ring::world::access::finished,
+                )
             }
             Subject::Coordinators(setup) => {
                 let owned = setup.clone();

@@ -51,7 +51,7 @@ impl<K: Copy + Eq + Hash, V: Copy> Remembered<K, V> {
 }
 
 impl<K, V> Memo<K, V> {
-    const fn new() -> Self {
+    pub const fn new() -> Self {
         let tables = [const { OnceLock::new() }; TABLES];
         Memo { tables, newest: AtomicUsize::new(0), count: Mutex::new(0) }
     }

@@ -149,6 +149,10 @@
 //! history is stricter: the earlier a write begins, the more reads it can explain. So the history
 //! that is left out is linearizable if the one that is visited is.
 //!
+//! In a model with groups, a refusal can raise a gateway's ballot counter after its attempt has
+//! ended. If that may happen, no `Prepare` or `Accept` of the current epoch is spent. Nor is a
+//! `Scan`, which makes a replica save its promises.
+//!
 //! This argument leaves out key listings, which are checked only for keys on which an operation has
 //! begun. No model of a ring with listings has crashes, deadlines or new views.
 //!
@@ -183,10 +187,17 @@
 //!
 //! A resend timer fires only for a read whose quorum disagrees: any other request is in flight.
 //!
+//! A write in a group differs in its first attempt, which asks the gateway's own replica before the
+//! others. That replica's promise is not postponed, since it causes further requests, and the resend
+//! timer fires. *Test:* `the_reductions_reach_the_same_states_with_groups`
+//! (`proofs/src/ring/reductions/tests.rs`).
+//!
 //! This also applies to a node that counts the replicas holding a tombstone, and to a joining
 //! replica that counts the old replicas that have sent it a token range. (It does not apply to a
 //! joining replica if tombstones are purged: each reply then raises its lower bounds on ballots and
-//! versions permanently.)
+//! versions permanently. With groups it does not apply to a tombstone's replicas either, because
+//! their replies make the node save its promises. A fetched range does that too, but only a crash
+//! would show it, and then each reply is a step of its own.)
 //!
 //! *Not visited:* states in which some answers of a quorum are counted, with other steps in
 //! between, such as a new view, a refusal or a deadline. *Test:*
@@ -204,10 +215,10 @@
 //!
 //! # Symmetric nodes
 //!
-//! Ring nodes are interchangeable if they are in the same rings, hold the key in each, and never
-//! join a replica set. Swapping two of them only renames the system's runs (Ip & Dill, "Better
-//! Verification Through Symmetry", 1996). So one order of the nodes represents all
-//! ([`Checked::representative`]).
+//! Ring nodes are interchangeable if they are in the same rings, hold the key in each, never join a
+//! replica set, and are asked first by no gateway. Swapping two of them only renames the system's
+//! runs (Ip & Dill, "Better Verification Through Symmetry", 1996). So one order of the nodes
+//! represents all ([`Checked::representative`]).
 //!
 //! *Not visited:* the other orders. *Test:* `whatever_is_left_out_the_same_is_reached` (`ring.rs`),
 //! which compares states up to the order of such nodes.

@@ -3,8 +3,11 @@
 use super::System;
 use crate::claim::Claim;
 use crate::refinement::REFINES;
-use crate::ring::groups::properties::{self, ON_DISK, Unpacked};
-use crate::ring::groups::{Model, Searched, model};
+use crate::ring::actor::{Actor, Model};
+use crate::ring::groups::model;
+use crate::ring::invariants::{self, ON_DISK};
+use crate::ring::world::DEFAULT_RECENT;
+use crate::ring::world::access::{AnyActor, StateOf, finished};
 use crate::ring::{Client, Mortal, Planted, Setup};
 use chainring_model::extension::{Extension, Packet};
 use chainring_model::kv::Op;
@@ -12,6 +15,8 @@ use chainring_model::ring::MemoryRule;
 use chainring_model::ring::{Ballot, Timer};
 use stateright::Property;
 use stateright::actor::{ActorModelAction, Envelope};
+
+type Searched = StateOf<Actor>;
 
 const COUNT: Op = Op::Increment(1);
 
@@ -59,8 +64,9 @@ pub(super) fn systems() -> [System; 6] {
         ),
         System::new(
             "group-repair",
-            "2 nodes, of which 1 lacks a key, and is told to compare at once; no operation",
-            4,
+            "2 nodes, of which 1 lacks a key, and is told to compare at once; 1 write; 1 attempt; \
+             no resend",
+            228,
             repair,
             &[],
         ),
@@ -82,11 +88,16 @@ pub(super) fn systems() -> [System; 6] {
 fn searched(setup: &Setup, single: &[usize], without: Option<MemoryRule>) -> Model {
     let model = model(setup, single, without)
         .slow_disks(setup.mortal().into_iter().filter(|_| setup.syncs));
-    let finishes = Property::sometimes("all writes return", |model: &Model, state: &Searched| {
-        let mut actors = model.actors().iter().zip(&state.system.actor_states);
-        actors.all(|(actor, state)| actor.is_finished(state))
-    });
-    properties::of_search().into_iter().chain([finishes]).fold(model, Model::property)
+    let properties = [
+        invariants::linearizable(),
+        invariants::one_lineage::<_, DEFAULT_RECENT>(),
+        invariants::held::<_, DEFAULT_RECENT>(),
+        invariants::at_most_once::<_, DEFAULT_RECENT>(),
+        invariants::durable(),
+        invariants::promises_on_disk(),
+        Property::sometimes("all writes return", finished),
+    ];
+    properties.into_iter().fold(model, Model::property)
 }
 
 fn without_resends(model: Model) -> Model {
@@ -104,7 +115,7 @@ fn writes(without: Option<MemoryRule>) -> Model {
     client.ops.push(("y".into(), COUNT));
     let setup = Setup::new([client]).planted(0..3, Planted::value(0, "1")).attempts(1);
     let is_shared = Property::sometimes("two keys share a proposal", |_, state: &Searched| {
-        Unpacked::of(&state.system).widest_proposal() == 2
+        state.system.network.iter().any(|it| Actor::proposals(&it.msg).len() == 2)
     });
     let setup = setup.crashes(1, Mortal::Nodes).syncs();
     without_resends(searched(&setup, &[], without)).property(is_shared)
@@ -125,7 +136,7 @@ pub(crate) fn stop(without: Option<MemoryRule>) -> Model {
 }
 
 pub(crate) fn repair(without: Option<MemoryRule>) -> Model {
-    let setup = Setup::new([Client::new(0, [])]).of_two();
+    let setup = Setup::new([Client::new(0, [COUNT])]).of_two().attempts(1);
     let setup = setup.planted([0], Planted::value(0, "1")).repairs([1]);
     let msg = Packet::Extension(Extension::CompareNow);
     let told = Envelope { src: 2.into(), dst: 1.into(), msg };

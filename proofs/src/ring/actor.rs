@@ -1,70 +1,96 @@
-//! The one type of actor in a system with groups, and what the checker needs to know about it.
+//! The actor of the ring's built-in models: a node's own actor, or a modelled client.
+
+mod depict;
+mod history;
+mod obsolete;
 
 use super::pipeline::{Pipeline, Progress};
-use crate::history::{History, Recorder};
-use crate::picture::Depict;
+use super::traffic::Traffic;
+use super::world::access::AnyActor;
+use super::world::{ProofActor, ProofStore};
+use crate::checker::model::Checked;
+use crate::history::History;
 use crate::refinement::ring::map_groups;
 use crate::refinement::{Call, Event, Steps, Verdict};
-use crate::ring::world::{ProofActor, ProofStore};
 use chainring_model::Without;
 use chainring_model::extension::{Extension, Packet};
 use chainring_model::grouping::{Grouping, GroupingState};
-use chainring_model::kv::{Key, Op, Outcome};
-use chainring_model::prune::Prune;
 use chainring_model::release::Release;
-use chainring_model::ring::group::KeyPromise;
-use chainring_model::ring::{Content, Msg, RingState, Timer};
-use stateright::actor::{Envelope, Id, Out};
+use chainring_model::ring::{Content, Memory, Msg, Phase, RingState, Timer};
+use stateright::actor::{Command, Id, Out};
 use std::borrow::Cow;
+use std::fmt::{self, Debug, Formatter};
+use std::hash::{Hash, Hasher};
 
-pub(crate) type RingActor = Grouping<ProofStore, Without>;
+/// The actor that a node runs, with a store in memory.
+pub(crate) type NodeActor = Grouping<ProofStore, Without>;
 
+/// A built-in model of a ring.
+pub(crate) type Model = Checked<Actor, History>;
+
+/// An actor of a [`Model`].
 #[derive(Clone, Debug)]
-#[expect(clippy::large_enum_variant, reason = "a model has few actors, and does not move them")]
-pub(crate) enum Actor {
-    Ring(RingActor),
-    Pipeline(Pipeline),
+pub(crate) struct Actor {
+    pub node: NodeActor,
+    /// The client that takes the place of a script, and works on several keys at once.
+    pub pipeline: Option<Pipeline>,
+    pub traffic: Traffic,
+    /// Whether the model lets this actor crash.
+    pub may_crash: bool,
 }
 
-/// An actor's state. Each kind of actor leaves the other's part empty.
-#[derive(Clone, Debug, Hash, PartialEq)]
+/// An actor's state. Only a pipeline has progress.
+#[derive(Clone, PartialEq)]
 pub(crate) struct State {
     pub grouping: GroupingState<ProofStore>,
     progress: Progress,
 }
 
-impl State {
-    pub fn ring(&self) -> &RingState<ProofStore> {
-        &self.grouping.ring
-    }
-}
-
 impl Actor {
-    /// Tells whether the actor has no operations of a client left.
-    pub fn is_finished(&self, state: &State) -> bool {
-        match (self, state.ring()) {
-            (Actor::Pipeline(client), _) => client.is_finished(&state.progress),
-            (
-                Actor::Ring(Grouping { actor: ProofActor::Script(it), .. }),
-                RingState::Script(of),
-            ) => it.is_finished(of),
-            (Actor::Ring(_), _) => true,
+    /// Runs a handler of the node's actor on its part of a state.
+    fn delegate(
+        &self,
+        state: &mut Cow<'_, State>,
+        out: &mut Out<Actor>,
+        handle: impl FnOnce(&mut Cow<'_, GroupingState<ProofStore>>, &mut Out<NodeActor>),
+    ) {
+        let mut part = Cow::Borrowed(&state.grouping);
+        let mut commands = Out::new();
+        handle(&mut part, &mut commands);
+        if let Cow::Owned(grouping) = part {
+            *state = Cow::Owned(State { grouping, progress: Progress::default() });
         }
+        self.pass_on(commands, out);
     }
-}
 
-/// Runs a handler of a ring's actor on its part of a state.
-fn delegate(
-    state: &mut Cow<'_, State>,
-    out: &mut Out<Actor>,
-    handle: impl FnOnce(&mut Cow<'_, GroupingState<ProofStore>>, &mut Out<RingActor>),
-) {
-    let (mut part, mut commands) = (Cow::Borrowed(&state.grouping), Out::new());
-    handle(&mut part, &mut commands);
-    if let Cow::Owned(grouping) = part {
-        *state = Cow::Owned(State { grouping, progress: Progress::default() });
+    /// Passes commands on. Like a node, a client with groups sends even a lone batch of writes as a
+    /// group.
+    fn pass_on(&self, commands: Out<NodeActor>, out: &mut Out<Actor>) {
+        let commands = commands.into_iter().map(|command| match command {
+            Command::Send(dst, Packet::Released(Msg::Invoke(invoke)))
+                if self.traffic.has_groups() && Traffic::may_be_grouped(&invoke.op) =>
+            {
+                Command::Send(dst, Packet::Extension(Extension::InvokeKeys(vec![invoke])))
+            }
+            command => command,
+        });
+        out.append(&mut commands.collect::<Out<Actor>>());
     }
-    out.append(&mut commands);
+
+    /// Returns whether the model's network loses this message.
+    fn is_lost(&self, state: &State, msg: &Packet<Msg>) -> bool {
+        let (Some(Msg::Refuse(refuse)), RingState::Gateway(gateway)) =
+            (msg.released(), &state.grouping.ring)
+        else {
+            return false;
+        };
+        let is_awaited = matches!(
+            gateway.pending(&refuse.id).map(|pending| &pending.phase),
+            Some(Phase::Preparing { ballot, .. } | Phase::Accepting { ballot, .. })
+                if *ballot == refuse.ballot
+        );
+        !is_awaited && self.traffic == Traffic::Single
+    }
 }
 
 impl stateright::actor::Actor for Actor {
@@ -75,16 +101,15 @@ impl stateright::actor::Actor for Actor {
     type Random = ();
 
     fn on_start(&self, id: Id, storage: &Option<ProofStore>, out: &mut Out<Self>) -> State {
-        let (mut progress, mut commands) = (Progress::default(), Out::new());
-        let grouping = match self {
-            Actor::Ring(actor) => actor.on_start(id, storage, &mut commands),
-            Actor::Pipeline(client) => {
-                let sent = client.invoke_next(&mut progress);
-                sent.into_iter().for_each(|msg| out.send(client.gateway, msg));
-                RingState::Stopped.into()
-            }
-        };
-        out.append(&mut commands);
+        let mut progress = Progress::default();
+        if let Some(client) = &self.pipeline {
+            let sent = client.invoke_next(&mut progress);
+            sent.into_iter().for_each(|msg| out.send(client.gateway, msg));
+            return State { grouping: RingState::Stopped.into(), progress };
+        }
+        let mut commands = Out::new();
+        let grouping = self.node.on_start(id, storage, &mut commands);
+        self.pass_on(commands, out);
         State { grouping, progress }
     }
 
@@ -96,120 +121,142 @@ impl stateright::actor::Actor for Actor {
         msg: Packet<Msg>,
         out: &mut Out<Self>,
     ) {
-        match self {
-            Actor::Ring(actor) => {
-                delegate(state, out, |state, out| actor.on_msg(id, state, src, msg, out));
+        match &self.pipeline {
+            None if self.is_lost(state, &msg) => {}
+            None => {
+                self.delegate(state, out, |state, out| self.node.on_msg(id, state, src, msg, out));
             }
-            Actor::Pipeline(client) if state.progress.is_concerned(&msg) => {
+            Some(client) if state.progress.is_concerned(&msg) => {
                 let sent = client.on_msg(&mut state.to_mut().progress, &msg);
                 sent.into_iter().for_each(|msg| out.send(client.gateway, msg));
             }
-            Actor::Pipeline(_) => {}
+            Some(_) => {}
         }
     }
 
     fn on_timeout(&self, id: Id, state: &mut Cow<'_, State>, timer: &Timer, out: &mut Out<Self>) {
-        if let Actor::Ring(actor) = self {
-            delegate(state, out, |state, out| actor.on_timeout(id, state, timer, out));
-        }
+        self.delegate(state, out, |state, out| self.node.on_timeout(id, state, timer, out));
     }
 
     fn name(&self) -> String {
-        if let Actor::Ring(actor) = self { actor.name() } else { "client".to_string() }
+        self.node.name()
     }
 }
 
 impl Release for Actor {
     fn leaves_at_once(&self, src: Id, dst: Id, msg: &Packet<Msg>) -> bool {
-        matches!(self, Actor::Ring(actor) if actor.leaves_at_once(src, dst, msg))
+        self.node.leaves_at_once(src, dst, msg)
+    }
+
+    fn waits_for_company(&self, timer: &Timer) -> bool {
+        self.node.waits_for_company(timer)
     }
 }
 
-impl Prune for Actor {
-    /// A group of answers is obsolete once each of them is.
-    fn is_obsolete(&self, id: Id, state: &State, src: Id, msg: &Packet<Msg>) -> bool {
-        let Actor::Ring(Grouping { actor, .. }) = self else { return false };
-        let mut singles = singles(msg);
-        match msg {
-            Packet::Extension(Extension::PromiseKeys(answer)) => {
-                let (accepted, voted) = Default::default();
-                singles.extend(answer.delayed.iter().map(|&(id, ballot)| {
-                    let promise = KeyPromise { id, ballot, accepted, voted, content: None };
-                    Msg::Promise(promise.into_promise(Content::default))
-                }));
-            }
-            // The searched systems crash no gateway, which would reset its counter.
-            Packet::Released(Msg::Refuse(refuse)) => {
-                if matches!(state.ring(), RingState::Gateway(it) if it.n < refuse.promised.n) {
-                    return false;
-                }
-            }
-            Packet::Released(_) | Packet::Extension(Extension::AcceptedKeys(_)) => {}
-            Packet::Extension(_) => return false,
+impl AnyActor for Actor {
+    fn role(&self) -> &ProofActor {
+        &self.node.actor
+    }
+
+    fn asks_first(&self) -> Option<Id> {
+        self.traffic.has_groups().then_some(self.node.own)
+    }
+
+    fn is_finished(&self, state: &State) -> bool {
+        match &self.pipeline {
+            Some(client) => client.is_finished(&state.progress),
+            None => self.role().is_finished(&state.grouping.ring),
         }
-        singles.iter().all(|msg| actor.is_obsolete(id, state.ring(), src, msg))
+    }
+
+    fn state(state: &State) -> &RingState<ProofStore> {
+        &state.grouping.ring
+    }
+
+    fn with_state(state: &State, ring: RingState<ProofStore>) -> State {
+        let memory = state.grouping.memory.clone();
+        State { grouping: GroupingState { ring, memory }, progress: state.progress.clone() }
+    }
+
+    fn memory(state: &State) -> Option<&Memory> {
+        Some(&state.grouping.memory)
+    }
+
+    fn single(msg: &Packet<Msg>) -> Option<&Msg> {
+        msg.released()
+    }
+
+    fn extension(msg: &Packet<Msg>) -> Option<&Extension> {
+        let Packet::Extension(msg) = msg else { return None };
+        Some(msg)
+    }
+
+    fn wrap(msg: Msg) -> Packet<Msg> {
+        Packet::Released(msg)
     }
 }
 
-impl Depict for Actor {
-    fn letter(&self) -> char {
-        if let Actor::Ring(it) = self { it.actor.letter() } else { 's' }
+impl State {
+    fn used_memory(&self) -> Option<&Memory> {
+        Some(&self.grouping.memory).filter(|memory| **memory != Memory::default())
+    }
+
+    fn used_progress(&self) -> Option<&Progress> {
+        Some(&self.progress).filter(|progress| **progress != Progress::default())
+    }
+}
+
+impl Debug for State {
+    /// Prints only the parts that the actor uses.
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match (self.used_progress(), self.used_memory(), &self.grouping.ring) {
+            (Some(progress), ..) => progress.fmt(f),
+            (None, Some(memory), RingState::Node(node)) => {
+                f.debug_tuple("Node").field(node).field(memory).finish()
+            }
+            (None, _, ring) => ring.fmt(f),
+        }
+    }
+}
+
+impl Hash for State {
+    /// Hashes only the parts that the actor uses. Symmetry reduction picks states by their hashes,
+    /// so a model without groups then has as many states with the released actor.
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.grouping.ring.hash(hasher);
+        self.used_memory().inspect(|memory| memory.hash(hasher));
+        self.used_progress().inspect(|progress| progress.hash(hasher));
     }
 }
 
 /// Returns the messages of a group's keys. A promise's content may be left out.
-pub(super) fn singles(msg: &Packet<Msg>) -> Vec<Msg> {
+fn singles(msg: &Packet<Msg>) -> Vec<Msg> {
     msg.singles(|_| Content::default())
 }
 
-impl History {
-    /// Records each of a group's messages.
-    fn with_each(
-        &self,
-        Envelope { src, dst, msg }: Envelope<&Packet<Msg>>,
-        record: fn(&History, Envelope<&Msg>) -> Option<History>,
-    ) -> Option<History> {
-        singles(msg).iter().fold(None, |last: Option<History>, msg| {
-            record(last.as_ref().unwrap_or(self), Envelope { src, dst, msg }).or(last)
-        })
-    }
-}
-
-impl Recorder<Packet<Msg>> for History {
-    fn earlier(&self) -> Vec<(Key, Op, Option<Outcome>)> {
-        Recorder::<Msg>::earlier(self)
-    }
-
-    fn sent(&self, envelope: Envelope<&Packet<Msg>>) -> Option<Self> {
-        self.with_each(envelope, Recorder::<Msg>::sent)
-    }
-
-    fn received(&self, envelope: Envelope<&Packet<Msg>>) -> Option<Self> {
-        self.with_each(envelope, Recorder::<Msg>::received)
-    }
-
-    fn heeds(msg: &Packet<Msg>) -> bool {
-        singles(msg).iter().any(<History as Recorder<Msg>>::heeds)
-    }
-}
-
 impl<'a> Call<'a, Actor> {
-    /// Returns the call of the actor that a node runs, unless this is a modelled client's.
-    pub(crate) fn of_ring(&self) -> Option<Call<'a, RingActor>> {
-        let Call { actor: Actor::Ring(actor), id, before, after, out, .. } = *self else {
-            return None;
-        };
+    /// Returns the call of the node's actor, unless this is a pipeline's call.
+    pub(crate) fn of_node(&self) -> Option<Call<'a, NodeActor>> {
+        let Call { actor, id, before, after, out, .. } = *self;
         let event = match self.event {
             Event::Start(store) => Event::Start(store),
             Event::Deliver(src, msg) => Event::Deliver(src, msg),
             Event::Timeout(timer) => Event::Timeout(timer),
         };
-        Some(Call { actor, id, event, before: &before.grouping, after: &after.grouping, out })
+        actor.pipeline.is_none().then_some(Call {
+            actor: &actor.node,
+            id,
+            event,
+            before: &before.grouping,
+            after: &after.grouping,
+            out,
+        })
     }
 }
 
+/// Checks a call against the specifications.
 pub(super) fn map(call: &Call<'_, Actor>, steps: &mut Steps) -> Verdict {
-    match call.of_ring() {
+    match call.of_node() {
         Some(call) => map_groups(&call, steps),
         None => steps.skip(),
     }

@@ -20,6 +20,7 @@
 //! | incarnations grow | a gateway never reuses an incarnation number |
 //! | durable | a running actor's memory matches its saved store |
 //! | persist, then send | no message leaves before its sender's saves are synced |
+//! | a promise that needs no sync … | with groups and slow disks, a crash falsifies no promise that has left |
 //! | no dead end | in a terminal state, all clients have finished, or one has run out of attempts |
 //!
 //! [`liveness`](crate::checker::liveness) checks that work finishes. Proposers may preempt each
@@ -42,6 +43,7 @@ mod nothing_given_up;
 mod one_lineage;
 mod one_value_per_ballot;
 mod one_view;
+mod promises_on_disk;
 mod purged_is_chosen;
 mod refused_for_good;
 
@@ -55,23 +57,23 @@ pub use held::{held, is_held};
 pub use incarnations_grow::incarnations_grow;
 pub use known::known;
 pub use linearizable::linearizable;
-pub(super) use listed_is_chosen::are_pages_chosen;
 pub use listed_is_chosen::{is_listed_chosen, listed_is_chosen};
 pub use listings_current::listings_current;
 pub use nothing_given_up::nothing_given_up;
 pub use one_lineage::{is_one_lineage, one_lineage};
 pub use one_value_per_ballot::{is_one_value_per_ballot, one_value_per_ballot};
 pub use one_view::{is_one_view, one_view};
+pub use promises_on_disk::{ON_DISK, are_promises_on_disk, promises_on_disk};
 pub use purged_is_chosen::is_purged_chosen;
 pub use refused_for_good::{is_refused_for_good, refused_for_good};
 
-use super::world::{DEFAULT_RECENT, StoredNode, SystemAccess};
-use super::world::{RingModel, System};
+use super::world::access::{AnyActor, AnyModel, SystemOf};
+use super::world::{DEFAULT_RECENT, RingModel, StoredNode, SystemAccess};
 use crate::checker::intern::{Interned, Mix, QuickMap, fingerprint};
 use chainring_model::kv::Key;
 use chainring_model::ring::msg::Accept;
 use chainring_model::ring::place::position;
-use chainring_model::ring::{Ballot, Content, Msg, Ring, View};
+use chainring_model::ring::{Ballot, Content, Ring, View};
 use purged_is_chosen::purged_is_chosen;
 use stateright::Property;
 use std::cell::{Cell, RefCell};
@@ -81,34 +83,39 @@ use std::rc::Rc;
 /// Returns the properties of a ring whose registers record their last `recent` operations. Panics
 /// unless `recent` is a value that models use: 1, 2, 3 or 8.
 pub fn of_ring(recent: usize) -> Vec<Property<RingModel>> {
+    of_any_ring(recent)
+}
+
+/// Does the same as [`of_ring`] for either type of actor.
+pub(super) fn of_any_ring<W: AnyModel>(recent: usize) -> Vec<Property<W>> {
     match recent {
-        1 => properties::<1>(),
-        2 => properties::<2>(),
-        3 => properties::<3>(),
-        DEFAULT_RECENT => properties::<DEFAULT_RECENT>(),
+        1 => properties::<W, 1>(),
+        2 => properties::<W, 2>(),
+        3 => properties::<W, 3>(),
+        DEFAULT_RECENT => properties::<W, DEFAULT_RECENT>(),
         other => panic!("`recent` must be 1, 2, 3 or {DEFAULT_RECENT}, not {other}"),
     }
 }
 
 /// Returns the *purged is chosen* property, for a single-key random walk whose registers record
 /// their last `recent` operations.
-pub(super) fn of_purges(recent: usize) -> Property<RingModel> {
+pub(super) fn of_purges<W: AnyModel>(recent: usize) -> Property<W> {
     match recent {
-        1 => purged_is_chosen::<1>(),
-        2 => purged_is_chosen::<2>(),
-        3 => purged_is_chosen::<3>(),
-        _ => purged_is_chosen::<DEFAULT_RECENT>(),
+        1 => purged_is_chosen::<W, 1>(),
+        2 => purged_is_chosen::<W, 2>(),
+        3 => purged_is_chosen::<W, 3>(),
+        _ => purged_is_chosen::<W, DEFAULT_RECENT>(),
     }
 }
 
-fn properties<const RECENT: usize>() -> Vec<Property<RingModel>> {
+fn properties<W: AnyModel, const RECENT: usize>() -> Vec<Property<W>> {
     vec![
         linearizable(),
-        one_value_per_ballot::<RECENT>(),
-        one_lineage::<RECENT>(),
-        held::<RECENT>(),
-        at_most_once::<RECENT>(),
-        refused_for_good::<RECENT>(),
+        one_value_per_ballot::<W, RECENT>(),
+        one_lineage::<W, RECENT>(),
+        held::<W, RECENT>(),
+        at_most_once::<W, RECENT>(),
+        refused_for_good::<W, RECENT>(),
         one_view(),
         epochs_advance(),
         incarnations_grow(),
@@ -129,11 +136,11 @@ struct ContentVerdicts {
 
 /// Evaluates the invariants on register contents. Keeps the last result, since all properties
 /// inspect the same state in turn.
-fn content_verdicts(system: &System, recent: usize) -> ContentVerdicts {
+fn content_verdicts<A: AnyActor>(system: &SystemOf<A>, recent: usize) -> ContentVerdicts {
     thread_local! {
         static NEWEST: Cell<Option<(u64, ContentVerdicts)>> = const { Cell::new(None) };
     }
-    let System { history, actor_storages, network, .. } = system;
+    let SystemOf { history, actor_storages, network, .. } = system;
     let parts = fingerprint((history, recent, actor_storages, network.fingerprint()));
     let newest = NEWEST.get().filter(|(of, _)| *of == parts);
     let content_verdicts =
@@ -144,7 +151,7 @@ fn content_verdicts(system: &System, recent: usize) -> ContentVerdicts {
 
 /// Evaluates the invariants on register contents. Memoized by stores, proposals in flight and
 /// history, which many states share.
-fn judge(system: &System, recent: usize) -> ContentVerdicts {
+fn judge<A: AnyActor>(system: &SystemOf<A>, recent: usize) -> ContentVerdicts {
     /// Maximum number of cache entries per thread.
     const MAX_CACHED: usize = 1 << 20;
     thread_local! {
@@ -155,7 +162,7 @@ fn judge(system: &System, recent: usize) -> ContentVerdicts {
     for store in system.actor_storages.iter().flatten() {
         Interned::address(*store).hash(&mut hasher);
     }
-    for envelope in system.network.iter().filter(|it| matches!(&*it.msg, Msg::Accept(_))) {
+    for envelope in system.network.iter().filter(|it| !A::proposals(&it.msg).is_empty()) {
         Interned::address(envelope.msg).hash(&mut hasher);
     }
     let digest = hasher.finish();
@@ -190,10 +197,7 @@ fn contents(
         let mut accepted =
             accepted.map(|(key, register)| (key, register.accepted, &register.content));
         accepted.all(|(key, ballot, content)| judge(key, ballot, content))
-    }) && system.messages().all(|envelope| match envelope.msg {
-        Msg::Accept(Accept { key, ballot, content, .. }) => judge(key, *ballot, content),
-        _ => true,
-    })
+    }) && system.proposals().all(|Accept { key, ballot, content, .. }| judge(key, *ballot, content))
 }
 
 /// Returns the newest view that any node has installed.

@@ -18,13 +18,17 @@
 //! endless views. These requests are therefore checked in a ring of minimum size, where no node can
 //! actually leave. One coordinator suffices, since coordinators do not forward the requests.
 
+use super::actor::{Actor, Model};
 use super::setup::{Client, CrashTargets, InitialRegister, Setup};
-use super::world::{Action, EPOCH, ProofActor, RingModel, State, System, decided, installed};
+use super::traffic::Traffic;
+use super::world::access::{AnyActor, StateOf, SystemOf, state_of};
+use super::world::{EPOCH, ProofActor, RingModel, SystemAccess, decided, installed};
+use crate::checker::checked::{ActionOf, Checked};
 use crate::checker::entry::{Entry, Steps};
 use crate::checker::liveness::{Deed, DeedOf, Fair};
 use crate::checker::reduce::Pruning;
 use crate::claim::Claim;
-use crate::history::History;
+use crate::history::{History, Recorder};
 use chainring_model::Without;
 use chainring_model::coordinator;
 use chainring_model::kv::Op;
@@ -33,55 +37,74 @@ use stateright::actor::{ActorModelAction, Id};
 use std::sync::Arc;
 
 impl Setup {
-    /// Builds the liveness model, with its fairness assumptions and properties.
+    /// Builds the liveness model of the released actor, with its fairness assumptions and
+    /// properties.
     pub fn fair(&self, mechanisms: Without) -> (RingModel, Fair<ProofActor, History>) {
+        self.with_fairness(self.model(mechanisms, Pruning::Senders))
+    }
+
+    /// Builds the same of the actor that a node runs.
+    pub(crate) fn node_fair(
+        &self,
+        traffic: Traffic,
+        mechanisms: Without,
+    ) -> (Model, Fair<Actor, History>) {
+        self.with_fairness(self.node_model(traffic, mechanisms, Pruning::Senders))
+    }
+
+    fn with_fairness<A: AnyActor>(
+        &self,
+        model: Checked<A, History>,
+    ) -> (Checked<A, History>, Fair<A, History>)
+    where
+        History: Recorder<A::Msg>,
+    {
         let this = self.clone();
-        let model = self
-            .model(mechanisms, Pruning::Senders)
-            .scope(move |system, action| this.is_fair_step(system, action));
+        let model = model.scope(move |system, action| this.is_fair_step(system, action));
         let this = self.clone();
-        let mut fair = Fair::new(move |state: &State, deed: &DeedOf<ProofActor>| {
-            this.is_due(&state.system, deed)
+        let mut fair =
+            Fair::new(move |state: &StateOf<A>, deed: &DeedOf<A>| this.is_due(&state.system, deed));
+        fair = fair.instant(|msg| {
+            matches!(A::single(msg), Some(Msg::Views(coordinator::Msg::Ask(_)) | Msg::Fetch(_)))
         });
-        fair =
-            fair.instant(|msg| matches!(msg, Msg::Views(coordinator::Msg::Ask(_)) | Msg::Fetch(_)));
-        let actors: Arc<[ProofActor]> = model.actors().to_vec().into();
+        let actors: Arc<[A]> = model.actors().into();
         if !self.clients.is_empty() {
-            fair =
-                fair.claim(Claim::OperationsEnd, move |state: &State| is_waiting(&actors, state));
+            fair = fair
+                .claim(Claim::OperationsEnd, move |state: &StateOf<A>| is_waiting(&actors, state));
         }
         if !self.plan.is_empty() || self.views > 0 {
-            fair = fair.claim(Claim::JointViewsEnd, |state: &State| {
+            fair = fair.claim(Claim::JointViewsEnd, |state: &StateOf<A>| {
                 newest(&state.system).is_some_and(|view| !view.is_stable())
             });
-            fair = fair.claim(Claim::ViewsKnown, |state: &State| has_stale_view(&state.system));
+            fair =
+                fair.claim(Claim::ViewsKnown, |state: &StateOf<A>| has_stale_view(&state.system));
         }
         if self.coordinators > 0 && self.leaver.is_none() {
             let nodes = self.nodes;
-            fair = fair.claim(Claim::LearnersJoin, move |state: &State| {
+            fair = fair.claim(Claim::LearnersJoin, move |state: &StateOf<A>| {
                 let Some(newest) = newest(&state.system) else { return false };
                 let is_out = |id: Id| !newest.new.has(id) && !state.system.crashed[usize::from(id)];
                 (0..nodes).map(Id::from).any(is_out)
             });
         }
         if self.stays {
-            fair =
-                fair.claim(Claim::WishesKnown, |state: &State| has_unknown_request(&state.system));
+            fair = fair
+                .claim(Claim::WishesKnown, |state: &StateOf<A>| has_unknown_request(&state.system));
         }
         (model, fair)
     }
 
     /// Returns whether an action is within the bounds that the [module](self) lists.
-    fn is_fair_step(&self, system: &System, action: &Action) -> bool {
-        let state = |id: &Id| &*system.actor_states[usize::from(*id)];
+    fn is_fair_step<A: AnyActor>(&self, system: &SystemOf<A>, action: &ActionOf<A>) -> bool {
+        let state = |id: &Id| state_of(system, *id);
         match action {
             ActorModelAction::Timeout(id, Timer::Views(_)) => {
                 matches!(state(id), RingState::Coordinator(state) if state.proposal.is_none())
             }
-            ActorModelAction::Deliver { dst, msg, .. } => match (state(dst), &**msg) {
+            ActorModelAction::Deliver { dst, msg, .. } => match (state(dst), A::single(msg)) {
                 (
                     RingState::Coordinator(state),
-                    Msg::Views(coordinator::Msg::Report(Report::Members { .. })),
+                    Some(Msg::Views(coordinator::Msg::Report(Report::Members { .. }))),
                 ) => state.decided.epoch < EPOCH + self.views,
                 _ => true,
             },
@@ -91,11 +114,11 @@ impl Setup {
 
     /// Returns whether weak fairness applies to an event. A node need not recover if a majority
     /// remains without it.
-    fn is_due(&self, system: &System, deed: &DeedOf<ProofActor>) -> bool {
+    fn is_due<A: AnyActor>(&self, system: &SystemOf<A>, deed: &DeedOf<A>) -> bool {
         match deed {
             Deed::Syncs(_) => true,
             Deed::Fires(id, Timer::Decide(_)) => {
-                let state = &*system.actor_states[usize::from(*id)];
+                let state = state_of(system, *id);
                 matches!(state, RingState::Oracle(state) if !state.view.is_stable())
             }
             Deed::Recovers(id) => self.ring.len() < 3 || usize::from(*id) >= self.nodes,
@@ -107,13 +130,13 @@ impl Setup {
 
 /// Returns whether a client has an unfinished operation. With competing gateways, an operation that
 /// has run out of attempts does not count.
-fn is_waiting(actors: &[ProofActor], state: &State) -> bool {
-    let states = &state.system.actor_states;
-    let gateways = actors.iter().filter(|actor| matches!(actor, RingActor::Gateway(_)));
+fn is_waiting<A: AnyActor>(actors: &[A], state: &StateOf<A>) -> bool {
+    let system = &state.system;
+    let gateways = actors.iter().filter(|actor| matches!(actor.role(), RingActor::Gateway(_)));
     let has_rivals = gateways.count() > 1;
     let has_given_up = |gateway: Id, lane: u32| match (
-        &actors[usize::from(gateway)],
-        &*states[usize::from(gateway)],
+        actors[usize::from(gateway)].role(),
+        state_of(system, gateway),
     ) {
         (RingActor::Gateway(actor), RingState::Gateway(state)) => {
             let lane = state.lanes.get(&lane);
@@ -122,7 +145,7 @@ fn is_waiting(actors: &[ProofActor], state: &State) -> bool {
         }
         _ => false,
     };
-    actors.iter().zip(states).any(|(actor, state)| match (actor, &**state) {
+    actors.iter().zip(system.states()).any(|(actor, state)| match (actor.role(), state) {
         (RingActor::Script(script), RingState::Script(state)) => {
             let is_given_up = has_rivals && has_given_up(script.gateway, script.lane);
             !(script.is_finished(state) || is_given_up)
@@ -132,20 +155,20 @@ fn is_waiting(actors: &[ProofActor], state: &State) -> bool {
 }
 
 /// Returns the newest view that any actor has saved or the oracle has decided.
-fn newest(system: &System) -> Option<View> {
-    let stores = system.actor_storages.iter().flatten();
+fn newest(system: &impl SystemAccess) -> Option<View> {
+    let stores = system.stores().flatten();
     let saved = stores.filter_map(|store| installed(store).or_else(|| decided(store))).cloned();
-    let told = system.actor_states.iter().filter_map(|state| {
-        let RingState::Oracle(state) = &**state else { return None };
+    let told = system.states().filter_map(|state| {
+        let RingState::Oracle(state) = state else { return None };
         Some(state.view.clone())
     });
     saved.chain(told).max_by_key(|view| view.epoch)
 }
 
 /// Returns whether a running node or gateway has not installed the newest view.
-fn has_stale_view(system: &System) -> bool {
+fn has_stale_view(system: &impl SystemAccess) -> bool {
     let Some(newest) = newest(system) else { return false };
-    system.actor_states.iter().any(|state| match &**state {
+    system.states().any(|state| match state {
         RingState::Node(state) => state.view.epoch < newest.epoch,
         RingState::Gateway(state) => state.view.epoch < newest.epoch,
         _ => false,
@@ -153,14 +176,14 @@ fn has_stale_view(system: &System) -> bool {
 }
 
 /// Returns whether a coordinator is wrong about whether a running node wants to join or leave.
-fn has_unknown_request(system: &System) -> bool {
-    let councils = system.actor_states.iter().filter_map(|state| match &**state {
+fn has_unknown_request(system: &impl SystemAccess) -> bool {
+    let councils = system.states().filter_map(|state| match state {
         RingState::Coordinator(state) => Some(&state.reports),
         _ => None,
     });
     let councils: Vec<_> = councils.collect();
-    system.actor_states.iter().enumerate().any(|(id, state)| {
-        let (id, RingState::Node(node)) = (Id::from(id), &**state) else { return false };
+    system.states().enumerate().any(|(id, state)| {
+        let (id, RingState::Node(node)) = (Id::from(id), state) else { return false };
         let View { old, new, .. } = &node.view;
         let wish = if node.is_wanted() {
             (!new.has(id)).then_some(Report::Join)
@@ -199,6 +222,11 @@ fn operations() -> Vec<Entry<Setup>> {
         entry(
             "ends-ring",
             "any message may be lost, and any node or gateway may crash: every operation ends",
+            Setup::new([write()]).attempts(4).crashes(1, CrashTargets::All).of_two(),
+        ),
+        entry(
+            "ends-ring-group",
+            "the same for a write in a group, which asks the gateway's own replica first",
             Setup::new([write()]).attempts(4).crashes(1, CrashTargets::All).of_two(),
         ),
         entry(

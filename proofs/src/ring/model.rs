@@ -1,11 +1,15 @@
 //! Builds the model for a ring configuration.
 
-use super::invariants::{self, of_ring};
+use super::actor::{self, Model};
+use super::invariants;
 use super::reached::Reached;
-use super::reductions::Reductions;
 use super::reductions::scope::{is_local, is_within};
+use super::reductions::{Reductions, Settings};
 use super::setup::{Client, CrashTargets, Setup};
-use super::world::{Action, ProofActor, ProofStore, RingModel, System, decided, installed};
+use super::traffic::Traffic;
+use super::world::access::{AnyActor, AnyModel, SystemOf};
+use super::world::{ProofStore, RingModel, System, decided, installed};
+use crate::checker::checked::ActionOf;
 use crate::checker::intern::Interned;
 use crate::checker::memo::Remembered;
 use crate::checker::model::Checked;
@@ -13,29 +17,95 @@ use crate::checker::reduce::Pruning;
 use crate::checker::run::{Options, Report, run};
 use crate::checker::state::Saves;
 use crate::claim::{Claim, without};
-use crate::history::{Decisions, History};
-use crate::refinement;
-use chainring_model::ring::RingState;
+use crate::history::{Decisions, History, Recorder};
+use crate::refinement::{self, Mapping};
+use chainring_model::ring::{Floors, Key, Memory, RingState, Row};
+use chainring_model::store::Store;
 use chainring_model::{Mechanism, Without};
 use stateright::Property;
-use stateright::actor::Id;
-use std::sync::Arc;
+use stateright::actor::{Envelope, Id};
+
+/// The actors of a model with their first stores, and what describes them.
+struct Cast<A: AnyActor> {
+    actors: Vec<(A, Option<ProofStore>)>,
+    mechanisms: Without,
+    traffic: Traffic,
+    mapping: Mapping<A>,
+}
 
 impl Setup {
-    /// Builds the model for this configuration, with its properties.
+    /// Builds the model for this configuration, with its properties. It runs the released actor,
+    /// which knows no groups. The models of the [catalogue](crate::catalogue) run that of a node.
     pub fn model(&self, mechanisms: Without, pruning: Pruning) -> RingModel {
-        let (actors, stores): (Vec<_>, Vec<_>) = self.actors(mechanisms).into_iter().unzip();
-        let all: Arc<[_]> = actors.clone().into();
-        let reductions = Arc::new(self.reductions(all, mechanisms));
-        let mut model = Checked::new(self.history())
+        let actors = self.actors(mechanisms);
+        let mapping = refinement::ring::map;
+        self.build(Cast { actors, mechanisms, traffic: Traffic::Single, mapping }, pruning)
+    }
+
+    /// Builds the same model of the actor that a node runs.
+    pub(crate) fn node_model(
+        &self,
+        traffic: Traffic,
+        mechanisms: Without,
+        pruning: Pruning,
+    ) -> Model {
+        let mut actors = self.node_actors(mechanisms, traffic);
+        if traffic.has_groups() {
+            let replicas = actors.iter_mut().take(self.nodes);
+            replicas.flat_map(|(_, store)| store).for_each(plant_ceiling);
+        }
+        let model = self.build(Cast { actors, mechanisms, traffic, mapping: actor::map }, pruning);
+        if traffic.has_groups() && (self.syncs || self.is_unbounded()) {
+            return model.property(invariants::promises_on_disk());
+        }
+        model
+    }
+
+    fn build<A: AnyActor>(&self, cast: Cast<A>, pruning: Pruning) -> Checked<A, History>
+    where
+        History: Recorder<A::Msg>,
+    {
+        let Cast { actors, mechanisms, traffic, mapping } = cast;
+        let all = actors.iter().map(|(actor, _)| actor.clone()).collect();
+        let reductions = Reductions::of(all, self.reductions(mechanisms, traffic));
+        let mut model = reductions.apply_to(self.surroundings().pruning(pruning));
+        if self.is_unbounded() {
+            model = model.pruning(Pruning::Off); // walks use no reductions
+        } else {
+            let this = self.clone();
+            model = model.scope(move |system, action| this.is_in_scope(system, action));
+        }
+        for (actor, store) in actors {
+            model = model.actor(actor, store);
+        }
+        let model = self.invariants().into_iter().fold(model, Checked::property);
+        let model = model.refining(mapping, mechanisms);
+        let model = model.persisting_before_sending(|_, it| A::is_early_promise(it.msg));
+        self.reached.iter().map(|reached| reached.of_any_model()).fold(model, Checked::property)
+    }
+
+    /// Builds a model without actors, which has this configuration's crashes and first messages.
+    pub(super) fn network<A: AnyActor>(&self) -> Checked<A, History>
+    where
+        History: Recorder<A::Msg>,
+    {
+        let wrap = |Envelope { src, dst, msg }| Envelope { src, dst, msg: A::wrap(msg) };
+        let model = Checked::new(self.history())
             .crashes(self.crashes, self.mortal())
             .processes(self.processes())
-            .pruning(pruning)
-            .in_flight(self.in_flight())
-            .witness(witness);
-        if !self.decoded().slow_clients {
-            model = model.local(|envelope| is_local(envelope.msg));
+            .in_flight(self.in_flight().into_iter().map(wrap));
+        if self.decoded().slow_clients {
+            return model;
         }
+        model.local(|envelope| is_local::<A>(envelope.msg))
+    }
+
+    /// Adds slow disks, lost messages and the bound on ballots to [`Self::network`].
+    fn surroundings<A: AnyActor>(&self) -> Checked<A, History>
+    where
+        History: Recorder<A::Msg>,
+    {
+        let mut model = self.network().witness(witness);
         if self.decoded().all_disks_slow {
             model = model.slow_disks_everywhere();
         } else if self.syncs {
@@ -47,51 +117,36 @@ impl Setup {
         if let Some(rounds) = self.rounds {
             model = model.assume(move |system| is_within(system, rounds));
         }
-        let this = Arc::clone(&reductions);
-        model = model.equivalent_senders(move |envelope| this.equivalent_senders(envelope));
-        let (this, same) = (Arc::clone(&reductions), Arc::clone(&reductions));
-        let is_useless = move |system: &System, answer: &_| same.is_useless(system, answer);
-        model = model.spent(move |state, msg| this.answer(state, msg), is_useless);
-        let (this, same) = (Arc::clone(&reductions), Arc::clone(&reductions));
-        let reorder = move |system: &mut System, order: &[usize]| same.reorder(system, order);
-        model = model.representative(move |system| this.representative(system), reorder);
-        if self.is_unbounded() {
-            model = model.pruning(Pruning::Off); // walks use no reductions
-        } else {
-            let this = self.clone();
-            model = model.scope(move |system, action| this.is_in_scope(system, action));
-        }
-        model = model.persistent_set(move |system, actions| reductions.postpone(system, actions));
-        for (actor, store) in actors.into_iter().zip(stores) {
-            model = model.actor(actor, store);
-        }
-        let reached = self.reached.iter().map(|reached| reached.property());
-        let claimed = without(of_ring(self.recent), &self.not_claimed());
+        model
+    }
+
+    /// Returns the safety properties that apply to this configuration.
+    fn invariants<W: AnyModel>(&self) -> Vec<Property<W>> {
+        let mut all = Vec::new();
         if !self.gives_up.is_empty() && self.gives_up.len() * 2 <= self.coordinators && !self.reform
         {
-            model = model.property(invariants::nothing_given_up());
+            all.push(invariants::nothing_given_up());
         }
         if self.repairs.is_some() && self.purges_one_key_in_place() {
-            model = model.property(invariants::gone_for_good());
+            all.push(invariants::gone_for_good());
         }
         if self.is_unbounded() && self.purges_one_key_in_place() {
-            model = model.property(invariants::of_purges(self.recent));
+            all.push(invariants::of_purges(self.recent));
         }
         if self.is_unbounded() {
-            model = model.property(invariants::listed_is_chosen());
+            all.push(invariants::listed_is_chosen());
         }
         if self.is_annotated() {
-            model = model.property(invariants::annotations_kept());
+            all.push(invariants::annotations_kept());
         }
         if self.are_outcomes_known() {
-            model = model.property(invariants::known());
+            all.push(invariants::known());
         }
         if self.clients.iter().any(|client| client.lists) {
-            model = model.property(invariants::listings_current());
+            all.push(invariants::listings_current());
         }
-        let model = claimed.into_iter().fold(model, Checked::property);
-        let model = model.refining(refinement::ring::map, mechanisms);
-        reached.fold(model.persisting_before_sending(|_, _| false), Checked::property)
+        all.extend(without(invariants::of_any_ring(self.recent), &self.not_claimed()));
+        all
     }
 
     /// Returns whether `self.key` is the only key that can be purged, and no node keeps a stale
@@ -121,8 +176,8 @@ impl Setup {
         not_claimed
     }
 
-    /// Builds the state-space reductions for this configuration.
-    fn reductions(&self, actors: Arc<[ProofActor]>, mechanisms: Without) -> Reductions {
+    /// Returns what the state-space reductions may assume of this configuration.
+    fn reductions(&self, mechanisms: Without, traffic: Traffic) -> Settings {
         // A joining replica saves each fetch reply, and a crash, a tombstone sweep or another chunk
         // of rows may come between two replies. Its store then records which node has replied,
         // which breaks the symmetry between nodes.
@@ -131,15 +186,36 @@ impl Setup {
         let is_torn = moves && (crashes || self.sweeps || self.parts);
         // With slow disks the crashing node is chosen in advance, which breaks node symmetry.
         let is_even = !is_torn && !self.syncs;
-        let symmetric = if is_even { self.symmetric_nodes() } else { Vec::new() };
+        let symmetric = if is_even { self.symmetric_nodes(traffic) } else { Vec::new() };
         // After a forced removal from a large replica set, a fetch needs more than a majority.
         let one_by_one = self.sweeps || is_torn || self.reform && self.replicas > 3;
-        Reductions::of(actors, mechanisms, self.lossy, one_by_one, symmetric)
+        Settings {
+            mechanisms,
+            groups: traffic.has_groups(),
+            late_refusals: traffic.has_groups() && self.may_outbid(traffic),
+            // With more than three replicas, other promises may be counted before the own one.
+            postpones: !self.lossy && (!traffic.has_groups() || self.replicas <= 3),
+            is_lossy: self.lossy,
+            one_by_one,
+            symmetric,
+        }
     }
 
     /// Returns the system under every permutation of its symmetric nodes.
     pub fn images(&self, model: &RingModel, system: &System) -> Vec<System> {
-        let reductions = self.reductions(model.actors().to_vec().into(), Without(None));
+        self.images_of(model.actors(), Traffic::Single, system)
+    }
+
+    pub(super) fn images_of<A: AnyActor>(
+        &self,
+        actors: &[A],
+        traffic: Traffic,
+        system: &SystemOf<A>,
+    ) -> Vec<SystemOf<A>>
+    where
+        History: Recorder<A::Msg>,
+    {
+        let reductions = Reductions::of(actors.into(), self.reductions(Without(None), traffic));
         let image = |order: &Vec<usize>| {
             let mut image = system.clone();
             reductions.reorder(&mut image, order);
@@ -160,18 +236,25 @@ impl Setup {
     }
 
     /// Model-checks this configuration, with the protocol mechanism `lacks` disabled if given.
-    /// Under [`Pruning::Audit`] it also checks [`Checked::audit`], as the property `audit`.
+    /// It runs the actor of a node, and its clients send no groups. Under [`Pruning::Audit`] it also checks [`Checked::audit`], as the property `audit`.
     pub fn check(&self, lacks: Option<Mechanism>, pruning: Pruning, options: &Options) -> Report {
         let model = || {
-            let model = self.model(Without(lacks), pruning);
+            let model = self.node_model(Traffic::Single, Without(lacks), pruning);
             if pruning == Pruning::Audit {
-                model.property(Property::always("audit", RingModel::audit))
+                model.property(Property::always("audit", Model::audit))
             } else {
                 model
             }
         };
         run(model, options)
     }
+}
+
+/// Gives a replica the lowest ceiling, as after an orderly stop. It then keeps its promises in
+/// memory from the start.
+fn plant_ceiling(store: &mut ProofStore) {
+    store.put(Key::Started, Row::Floors(Floors::default()));
+    assert!(Memory::ceiling_in(|key| store.get(key)).is_some(), "the ceiling has this key");
 }
 
 /// Memoizes whether a store write changed the decided or installed view. Other writes leave the
@@ -183,7 +266,14 @@ static CHANGES_VIEW: Remembered<Saves<ProofStore>, bool> = Remembered::new(|save
 });
 
 /// Records in the history a step's view changes, and any key listing that the step completed.
-fn witness(before: &System, _: Option<&Action>, after: &System) -> Option<History> {
+fn witness<A: AnyActor>(
+    before: &SystemOf<A>,
+    _: Option<&ActionOf<A>>,
+    after: &SystemOf<A>,
+) -> Option<History>
+where
+    History: Recorder<A::Msg>,
+{
     let listed = listed(before, after);
     if !after.saved_since(before).any(|saves| CHANGES_VIEW.of(saves)) {
         return listed;
@@ -205,20 +295,24 @@ fn witness(before: &System, _: Option<&Action>, after: &System) -> Option<Histor
 }
 
 /// Returns the updated history if a step completed a client's key listing.
-fn listed(before: &System, after: &System) -> Option<History> {
+fn listed<A: AnyActor>(before: &SystemOf<A>, after: &SystemOf<A>) -> Option<History> {
     let states = before.actor_states.iter().zip(&after.actor_states).enumerate();
     let mut changed = states.filter(|(_, (before, after))| before != after);
-    changed.find_map(|(id, (before, now))| note_listing(&after.history, id.into(), before, now))
+    changed
+        .find_map(|(id, (before, now))| note_listing::<A>(&after.history, id.into(), before, now))
 }
 
 /// Returns the updated history if this change of an actor's state completed a key listing.
-pub(super) fn note_listing(
+pub(super) fn note_listing<A: AnyActor>(
     history: &History,
     id: Id,
-    before: &RingState<ProofStore>,
-    now: &RingState<ProofStore>,
+    before: &A::State,
+    now: &A::State,
 ) -> Option<History> {
-    let (RingState::Script(before), RingState::Script(now)) = (before, now) else { return None };
+    let (RingState::Script(before), RingState::Script(now)) = (A::state(before), A::state(now))
+    else {
+        return None;
+    };
     let (ticket, found) = now.found.as_ref().filter(|_| now.found != before.found)?;
     Some(history.found(id, *ticket, found))
 }

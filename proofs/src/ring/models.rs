@@ -2,8 +2,11 @@
 
 mod batches;
 mod disks;
+mod groups;
 mod shipped;
 mod unreduced;
+
+pub(crate) use groups::has_groups;
 
 use super::reached::Reached;
 use super::setup::{Client, How, Mortal, Planted, Setup};
@@ -80,6 +83,10 @@ pub fn all() -> Vec<Named> {
         batches::expiring,
         disks::models,
         shipped::models,
+        groups::writes,
+        groups::crashes,
+        groups::features,
+        groups::views,
         unreduced::stepwise,
         unreduced::unreduced,
     ];

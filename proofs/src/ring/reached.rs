@@ -1,8 +1,8 @@
 //! Reachability checks, which show that the invariants do not hold vacuously.
 
 use super::invariants::newest_view;
-use super::world::{RingModel, State};
-use super::world::{finished, found, installed, messages, nodes, pending};
+use super::world::access::{AnyModel, finished, found, pending};
+use super::world::{RingModel, SystemAccess, installed};
 use crate::machine::single;
 use chainring_model::kv::Outcome;
 use chainring_model::ring::msg::Vote;
@@ -76,8 +76,8 @@ pub enum Reached {
 }
 
 /// Returns the members that the model begins with.
-fn first_members(model: &RingModel) -> BTreeSet<Id> {
-    let first = model.stores().iter().flatten().find_map(installed);
+fn first_members(model: &impl AnyModel) -> BTreeSet<Id> {
+    let first = model.first_stores().iter().flatten().find_map(installed);
     first.map(|view| view.new.members()).unwrap_or_default()
 }
 
@@ -117,7 +117,11 @@ impl Reached {
 
     /// Builds the `sometimes` property for this reachability goal.
     pub fn property(self) -> Property<RingModel> {
-        let holds: fn(&RingModel, &State) -> bool = match self {
+        self.of_any_model()
+    }
+
+    pub(super) fn of_any_model<W: AnyModel>(self) -> Property<W> {
+        let holds: fn(&W, &W::State) -> bool = match self {
             Reached::AllReturned => all_returned,
             Reached::ReadFound => read_found,
             Reached::ReadCompletes => read_completes,
@@ -150,38 +154,40 @@ impl Reached {
     }
 }
 
-fn all_returned(model: &RingModel, state: &State) -> bool {
+fn all_returned<W: AnyModel>(model: &W, state: &W::State) -> bool {
     finished(model, state) && state.system.history.unknown().is_empty()
 }
 
-fn read_found(_: &RingModel, state: &State) -> bool {
-    messages(&state.system)
+fn read_found<W: AnyModel>(_: &W, state: &W::State) -> bool {
+    state
+        .system
+        .messages()
         .any(|envelope| matches!(envelope.msg, Msg::Vote(Vote { value: Some(_), .. })))
 }
 
-fn read_completes(_: &RingModel, state: &State) -> bool {
+fn read_completes<W: AnyModel>(_: &W, state: &W::State) -> bool {
     pending(&state.system).any(|(_, pending)| {
         pending.op.is_read() && matches!(pending.phase, Phase::Accepting { .. })
     })
 }
 
-fn listed(_: &RingModel, state: &State) -> bool {
+fn listed<W: AnyModel>(_: &W, state: &W::State) -> bool {
     found(&state.system).any(|(_, is_agreed)| *is_agreed)
 }
 
-fn listed_in_doubt(_: &RingModel, state: &State) -> bool {
+fn listed_in_doubt<W: AnyModel>(_: &W, state: &W::State) -> bool {
     found(&state.system).any(|(_, is_agreed)| !is_agreed)
 }
 
-fn contended(_: &RingModel, state: &State) -> bool {
+fn contended<W: AnyModel>(_: &W, state: &W::State) -> bool {
     pending(&state.system).any(|(_, pending)| pending.attempts == 2)
 }
 
-fn contended_twice(_: &RingModel, state: &State) -> bool {
+fn contended_twice<W: AnyModel>(_: &W, state: &W::State) -> bool {
     pending(&state.system).any(|(_, pending)| pending.attempts == 3)
 }
 
-fn found_built_upon(_: &RingModel, state: &State) -> bool {
+fn found_built_upon<W: AnyModel>(_: &W, state: &W::State) -> bool {
     pending(&state.system).any(|(id, pending)| match &pending.phase {
         Phase::Accepting { content, .. } => {
             content.outcome(&id).is_some()
@@ -191,7 +197,7 @@ fn found_built_upon(_: &RingModel, state: &State) -> bool {
     })
 }
 
-fn refusal_proposed(_: &RingModel, state: &State) -> bool {
+fn refusal_proposed<W: AnyModel>(_: &W, state: &W::State) -> bool {
     pending(&state.system).any(|(_, pending)| match &pending.phase {
         Phase::Accepting { outcome, .. } => {
             !pending.op.is_read() && matches!(single::decoded(outcome), Outcome::Refused(_))
@@ -200,16 +206,16 @@ fn refusal_proposed(_: &RingModel, state: &State) -> bool {
     })
 }
 
-fn unknown_by_version(_: &RingModel, state: &State) -> bool {
+fn unknown_by_version<W: AnyModel>(_: &W, state: &W::State) -> bool {
     state.crashes == 0 && !state.system.history.unknown().is_empty()
 }
 
-fn one_round(_: &RingModel, state: &State) -> bool {
+fn one_round<W: AnyModel>(_: &W, state: &W::State) -> bool {
     pending(&state.system).any(|(_, pending)| {
         let Phase::Accepting { ballot, is_prepared: false, .. } = pending.phase else {
             return false;
         };
-        let nodes = nodes(&state.system);
+        let nodes = state.system.nodes();
         let has_voted = |id: Id| {
             let register = nodes[usize::from(id)].register(&pending.key);
             register.accepted == ballot && register.voted
@@ -220,8 +226,8 @@ fn one_round(_: &RingModel, state: &State) -> bool {
 
 /// Returns whether a gateway retries its second write while a node holds that write at ballot 2,
 /// which the first write had prepared.
-fn one_round_refused(_: &RingModel, state: &State) -> bool {
-    let nodes = nodes(&state.system);
+fn one_round_refused<W: AnyModel>(_: &W, state: &W::State) -> bool {
+    let nodes = state.system.nodes();
     pending(&state.system).any(|(id, pending)| {
         let mut registers = nodes.iter().flat_map(|node| node.registers.values());
         (id.seq, pending.attempts) == (2, 2)
@@ -230,64 +236,64 @@ fn one_round_refused(_: &RingModel, state: &State) -> bool {
     })
 }
 
-fn rider_outbid(_: &RingModel, state: &State) -> bool {
-    messages(&state.system).any(|it| matches!(it.msg, Msg::Outbid(_)))
+fn rider_outbid<W: AnyModel>(_: &W, state: &W::State) -> bool {
+    state.system.messages().any(|it| matches!(it.msg, Msg::Outbid(_)))
 }
 
-fn recovered_and_served(model: &RingModel, state: &State) -> bool {
+fn recovered_and_served<W: AnyModel>(model: &W, state: &W::State) -> bool {
     state.crashes > 0
         && state.system.crashed.iter().all(|crashed| !crashed)
         && finished(model, state)
 }
 
-fn given_up(_: &RingModel, state: &State) -> bool {
+fn given_up<W: AnyModel>(_: &W, state: &W::State) -> bool {
     state.crashes > 0 && !state.system.history.unknown().is_empty()
 }
 
-fn unknown_took_effect(_: &RingModel, state: &State) -> bool {
-    let nodes = nodes(&state.system);
+fn unknown_took_effect<W: AnyModel>(_: &W, state: &W::State) -> bool {
+    let nodes = state.system.nodes();
     let registers = || nodes.iter().flat_map(|node| node.registers.values());
     let unknown = state.system.history.unknown();
     unknown.iter().any(|id| registers().filter(|r| r.content.outcome(id).is_some()).count() > 1)
 }
 
-fn purged(_: &RingModel, state: &State) -> bool {
-    nodes(&state.system).iter().any(|node| node.floors.ballot > Ballot::default())
+fn purged<W: AnyModel>(_: &W, state: &W::State) -> bool {
+    state.system.nodes().iter().any(|node| node.floors.ballot > Ballot::default())
 }
 
-fn purged_by_all(model: &RingModel, state: &State) -> bool {
-    let nodes = nodes(&state.system);
+fn purged_by_all<W: AnyModel>(model: &W, state: &W::State) -> bool {
+    let nodes = state.system.nodes();
     nodes.iter().all(|node| node.floors.ballot > Ballot::default()) && finished(model, state)
 }
 
-fn copy_held(_: &RingModel, state: &State) -> bool {
-    let nodes = nodes(&state.system);
+fn copy_held<W: AnyModel>(_: &W, state: &W::State) -> bool {
+    let nodes = state.system.nodes();
     let mut registers = nodes.iter().flat_map(|node| node.registers.values());
     registers.any(|register| !register.voted)
 }
 
-fn repaired(_: &RingModel, state: &State) -> bool {
-    let nodes = nodes(&state.system);
+fn repaired<W: AnyModel>(_: &W, state: &W::State) -> bool {
+    let nodes = state.system.nodes();
     let Some(first) = nodes[0].registers.values().next() else { return false };
     let is_same = |r: &Register| r.accepted == first.accepted && r.accepted > Ballot::default();
     nodes.iter().all(|node| node.registers.values().any(is_same))
         && nodes.iter().any(|node| node.registers.values().any(|r| !r.voted))
 }
 
-fn given_up_by_vote(_: &RingModel, state: &State) -> bool {
-    nodes(&state.system).iter().any(|node| !node.view.lost.is_empty())
+fn given_up_by_vote<W: AnyModel>(_: &W, state: &W::State) -> bool {
+    state.system.nodes().iter().any(|node| !node.view.lost.is_empty())
 }
 
-fn behind_told(_: &RingModel, state: &State) -> bool {
-    messages(&state.system).any(|it| matches!(it.msg, Msg::Behind(_)))
+fn behind_told<W: AnyModel>(_: &W, state: &W::State) -> bool {
+    state.system.messages().any(|it| matches!(it.msg, Msg::Behind(_)))
 }
 
-fn fetched(_: &RingModel, state: &State) -> bool {
-    nodes(&state.system).iter().any(|node| node.is_newcomer && !node.fetching)
+fn fetched<W: AnyModel>(_: &W, state: &W::State) -> bool {
+    state.system.nodes().iter().any(|node| node.is_newcomer && !node.fetching)
 }
 
-fn new_ring_serves(model: &RingModel, state: &State) -> bool {
-    let nodes = nodes(&state.system);
+fn new_ring_serves<W: AnyModel>(model: &W, state: &W::State) -> bool {
+    let nodes = state.system.nodes();
     let Some(view) = newest_view(&nodes) else { return false };
     let members = view.new.members();
     let newest = nodes.iter().filter(|node| members.contains(&node.id));
@@ -298,12 +304,12 @@ fn new_ring_serves(model: &RingModel, state: &State) -> bool {
         && first_members(model) != members
 }
 
-fn write_lost(_: &RingModel, state: &State) -> bool {
+fn write_lost<W: AnyModel>(_: &W, state: &W::State) -> bool {
     !state.system.history.is_linearizable()
 }
 
-fn old_ring_serves(model: &RingModel, state: &State) -> bool {
-    let nodes = nodes(&state.system);
+fn old_ring_serves<W: AnyModel>(model: &W, state: &W::State) -> bool {
+    let nodes = state.system.nodes();
     let Some(view) = newest_view(&nodes) else { return false };
     view.epoch > 2
         && view.is_stable()
@@ -311,9 +317,9 @@ fn old_ring_serves(model: &RingModel, state: &State) -> bool {
         && finished(model, state)
 }
 
-fn wish_taken_back(model: &RingModel, state: &State) -> bool {
+fn wish_taken_back<W: AnyModel>(model: &W, state: &W::State) -> bool {
     let first = first_members(model);
-    state.system.actor_states.iter().any(|state| match &**state {
+    state.system.states().any(|state| match state {
         RingState::Coordinator(coordinator) => {
             let members = coordinator.decided.new.members();
             let mut reports = coordinator.reports.iter();

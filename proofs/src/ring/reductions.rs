@@ -13,71 +13,89 @@
 //! refusal, or that nodes are symmetric. The models in `models/unreduced.rs` assume none of that.
 
 pub(super) mod scope;
+mod spent;
+#[cfg(test)]
+mod tests;
 
-use super::world::{Action, ProofActor, ProofStore, System};
-use crate::checker::checked::{ActionIn, Places};
+use super::traffic::Traffic;
+use super::world::ProofStore;
+use super::world::access::{AnyActor, SystemOf, state_of};
+use crate::checker::checked::{ActionIn, ActionOf, Checked, Places};
 use crate::checker::intern::{Interned, Mix};
 use crate::checker::memo::Memo;
 use crate::checker::state::{Arrival, EnvelopeOf};
+use crate::history::{History, Recorder};
 use crate::sorted::insertion_sort;
+use chainring_model::Without;
 use chainring_model::coordinator;
-use chainring_model::coordinator::msg::Install;
-use chainring_model::prune::Prune;
-use chainring_model::ring::msg::{
-    Accept, Accepted, Fetch, Held, Prepare, Promise, Read, Refuse, Rows, Scan, Scanned, Sweep, Vote,
-};
+use chainring_model::extension::Extension;
+use chainring_model::ring::msg::{Accepted, Held, Promise, Rows, Vote};
 use chainring_model::ring::place::{is_majority, position};
 use chainring_model::ring::{
-    Ballot, Floors, GatewayState, Msg, NodeState, Pending, Phase, Register, RingActor, RingState,
-    Span, Timer,
+    Ballot, Content, GatewayState, Msg, NodeState, Pending, Phase, RingActor, RingState, Span,
+    Timer,
 };
-use chainring_model::{Mechanism, Mechanisms, Without};
 use smallvec::SmallVec;
-use stateright::actor::{Actor, ActorModelAction, Command, Envelope, Id, Out};
+use spent::Permanence;
+use stateright::actor::{ActorModelAction, Command, Envelope, Id, Out};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault};
-use std::mem::discriminant;
 use std::sync::Arc;
 
+/// What the reductions may assume of a model.
+pub struct Settings {
+    pub mechanisms: Without,
+    /// Whether clients write in groups, and replicas keep promises in memory.
+    pub groups: bool,
+    /// Whether the refusal of an attempt that has ended can change its gateway.
+    pub late_refusals: bool,
+    /// Whether the replies of a quorum, and refusals, may be postponed.
+    pub postpones: bool,
+    pub is_lossy: bool,
+    /// Whether each fetch reply must be a separate step, because it may raise the receiver's
+    /// highest purged ballot, or a crash may come between two replies.
+    pub one_by_one: bool,
+    /// Groups of interchangeable nodes.
+    pub symmetric: Vec<Vec<usize>>,
+}
+
 /// The settings and caches of one ring model's reductions.
-pub struct Reductions {
-    actors: Arc<[ProofActor]>,
+pub struct Reductions<A: AnyActor> {
+    actors: Arc<[A]>,
+    settings: Settings,
     /// The ids of all actors.
     ids: Interned<Vec<Id>>,
     /// The actors that count replies towards a quorum: nodes and gateways.
     counting: Vec<Id>,
-    /// Whether promises and epoch changes are permanent in this variant of the protocol.
     permanence: Permanence,
-    is_lossy: bool,
-    /// Whether each fetch reply must be a separate step, because it may raise the receiver's
-    /// highest purged ballot, or a crash may come between two replies.
-    one_by_one: bool,
-    /// Groups of interchangeable nodes.
-    symmetric: Vec<Vec<usize>>,
     /// Caches whether a message is obsolete in a receiver state.
     obsolete: Memo<Arrival, bool>,
     /// Caches the results of `only_counts`.
     steps: Memo<Arrival, bool>,
     /// Caches the results of `counts`.
-    in_order: Memo<(Arrival, Replies), Option<bool>>,
+    in_order: Memo<(Arrival, InFlight<A>), Option<bool>>,
     /// Caches the results of `activity`, by an actor's state and timers.
     activities: Memo<(Id, usize, usize), Option<Activity>>,
     /// Caches a node's state after a permutation of the nodes.
-    renamed: Memo<(usize, Places), Interned<RingState<ProofStore>>>,
-}
-
-/// The monotonicity guarantees that the reductions may rely on. A mutant may break either of them.
-#[derive(Clone, Copy)]
-struct Permanence {
-    /// A node never forgets a promise.
-    promises: bool,
-    /// A node never again serves a past epoch.
-    epochs: bool,
+    renamed: Memo<(usize, Places), Interned<A::State>>,
 }
 
 /// The in-flight messages of one kind to one actor, with their senders.
-type Replies = SmallVec<[(Id, Interned<Msg>); 3]>;
+type InFlight<A> = SmallVec<[(Id, Interned<<A as stateright::actor::Actor>::Msg>); 3]>;
+
+/// The same messages, each as the reply for a single key.
+type Replies = [(Id, Msg)];
+
+/// The kinds of reply that count towards a quorum.
+#[derive(Clone, Copy, PartialEq)]
+enum Kind {
+    Vote,
+    Promise,
+    Accepted,
+    Held,
+    Rows,
+}
 
 /// The kind of replies that an actor is counting.
 enum Count<'a> {
@@ -89,38 +107,19 @@ enum Count<'a> {
     Held(&'a chainring_model::kv::Key, Ballot),
 }
 
-impl Reductions {
+impl<A: AnyActor> Reductions<A> {
     /// Creates the reductions for a system of actors.
-    pub fn of(
-        actors: Arc<[ProofActor]>,
-        mechanisms: Without,
-        is_lossy: bool,
-        one_by_one: bool,
-        symmetric: Vec<Vec<usize>>,
-    ) -> Self {
-        let has = |all: &[Mechanism]| all.iter().all(|mechanism| mechanisms.has(*mechanism));
-        let permanence = Permanence {
-            promises: has(&[
-                Mechanism::PromiseKept,
-                Mechanism::PromiseDurable,
-                Mechanism::PurgePromise,
-                Mechanism::BallotFloor,
-                Mechanism::FloorsFetched,
-                Mechanism::BallotEpoch,
-            ]),
-            epochs: has(&[Mechanism::RingEpochCheck]),
-        };
+    pub fn of(actors: Arc<[A]>, settings: Settings) -> Self {
         let ids = Interned::new((0..actors.len()).map(Id::from).collect());
-        let counts = |id: &usize| matches!(actors[*id], RingActor::Node(_) | RingActor::Gateway(_));
+        let counts =
+            |id: &usize| matches!(actors[*id].role(), RingActor::Node(_) | RingActor::Gateway(_));
         let counting = (0..actors.len()).filter(counts).map(Id::from).collect();
         Reductions {
             actors,
             ids,
             counting,
-            permanence,
-            is_lossy,
-            one_by_one,
-            symmetric,
+            permanence: Permanence::of(&settings),
+            settings,
             obsolete: Memo::default(),
             steps: Memo::default(),
             in_order: Memo::default(),
@@ -129,12 +128,30 @@ impl Reductions {
         }
     }
 
+    /// Adds the reductions to a model.
+    pub fn apply_to(self, model: Checked<A, History>) -> Checked<A, History>
+    where
+        History: Recorder<A::Msg>,
+    {
+        let permanence = self.permanence;
+        let this = Arc::new(self);
+        let [senders, useless, order, reorder] = std::array::from_fn(|_| Arc::clone(&this));
+        model
+            .equivalent_senders(move |envelope| senders.equivalent_senders(envelope))
+            .spent(
+                move |state, msg| spent::answer::<A>(state, msg, permanence).map(A::wrap),
+                move |system, answer| useless.is_useless(system, answer),
+            )
+            .representative(
+                move |system| order.representative(system),
+                move |system, order| reorder.reorder(system, order),
+            )
+            .persistent_set(move |system, actions| this.postpone(system, actions))
+    }
+
     /// Returns the interchangeable senders of a message.
-    pub fn equivalent_senders(
-        &self,
-        envelope: &EnvelopeOf<ProofActor>,
-    ) -> Option<Interned<Vec<Id>>> {
-        match &*envelope.msg {
+    fn equivalent_senders(&self, envelope: &EnvelopeOf<A>) -> Option<Interned<Vec<Id>>> {
+        match A::single(&envelope.msg)? {
             // A coordinator accepts views only from other coordinators.
             Msg::Views(coordinator::Msg::Install(_)) if !self.is_coordinator(envelope.dst) => {
                 Some(self.ids)
@@ -144,22 +161,16 @@ impl Reductions {
     }
 
     fn is_coordinator(&self, id: Id) -> bool {
-        matches!(self.actors.get(usize::from(id)), Some(RingActor::Coordinator(_)))
-    }
-
-    /// If `msg` is a request that can never change its receiver's state, returns one reply that
-    /// represents all possible replies.
-    pub fn answer(&self, state: &RingState<ProofStore>, msg: &Msg) -> Option<Msg> {
-        is_request(msg).then(|| answer(state, msg, self.permanence))?
+        matches!(self.actors.get(usize::from(id)).map(A::role), Some(RingActor::Coordinator(_)))
     }
 
     /// Returns whether a reply is obsolete at the requester, or is a view that is already in
     /// flight.
-    pub fn is_useless(&self, system: &System, answer: &EnvelopeOf<ProofActor>) -> bool {
+    fn is_useless(&self, system: &SystemOf<A>, answer: &EnvelopeOf<A>) -> bool {
         let Envelope { src, dst, msg } = *answer;
         let Some(asker) = system.actor_states.get(usize::from(dst)) else { return false };
-        if let Msg::Views(coordinator::Msg::Install(_)) = &*msg
-            && !self.is_lossy
+        if let Some(Msg::Views(coordinator::Msg::Install(_))) = A::single(&msg)
+            && !self.settings.is_lossy
             && system.network.contains(&Envelope { src: Id::from(0), dst, msg })
         {
             return true;
@@ -170,8 +181,8 @@ impl Reductions {
     }
 
     /// Removes the actions that the partial-order reduction postpones.
-    pub fn postpone(&self, system: &System, actions: &mut Vec<ActionIn<ProofActor>>) {
-        if !self.is_lossy {
+    fn postpone(&self, system: &SystemOf<A>, actions: &mut Vec<ActionIn<A>>) {
+        if self.settings.postpones {
             let who = self.first_busy_actor(system);
             actions.retain(|it| it.step().is_none_or(|step| self.is_in_order(system, who, step)));
         }
@@ -179,12 +190,18 @@ impl Reductions {
 
     /// Returns whether an action is in the persistent set, given the actor that must move next, if
     /// any.
-    fn is_in_order(&self, system: &System, who: Option<(Id, Activity)>, action: &Action) -> bool {
+    fn is_in_order(
+        &self,
+        system: &SystemOf<A>,
+        who: Option<(Id, Activity)>,
+        action: &ActionOf<A>,
+    ) -> bool {
         match (who, action) {
             (Some((id, Activity::Waits(lane))), action) => match action {
                 ActorModelAction::Timeout(of, timer) => *of == id && *timer == Timer::Backoff(lane),
                 ActorModelAction::Deliver { dst, msg, .. } => {
-                    *dst == id && matches!(&**msg, Msg::Views(coordinator::Msg::Install(_)))
+                    *dst == id
+                        && matches!(A::single(msg), Some(Msg::Views(coordinator::Msg::Install(_))))
                 }
                 _ => false,
             },
@@ -194,7 +211,7 @@ impl Reductions {
             (Some((id, Activity::Counts)), ActorModelAction::Timeout(of, timer)) => {
                 *of == id
                     && matches!(timer, Timer::Resend(_))
-                    && has_conflicting_read_quorum(self, system, id)
+                    && self.has_conflicting_read_quorum(system, id)
             }
             (Some(_), _) => false,
             (None, ActorModelAction::Deliver { src, dst, msg }) => {
@@ -202,15 +219,20 @@ impl Reductions {
                     || !self.only_counts(system, *src, *dst, *msg)
             }
             // Messages that still matter are never lost here, so the resend timer is needed only by
-            // a read with a quorum of conflicting replies, which is handled above.
-            (None, ActorModelAction::Timeout(_, Timer::Resend(_))) => false,
+            // a read with a quorum of conflicting replies, which is handled above, and by a write
+            // that has asked only one replica so far.
+            (None, ActorModelAction::Timeout(id, Timer::Resend(lane))) => {
+                let RingState::Gateway(state) = state_of(system, *id) else { return false };
+                let pending = state.lanes.get(lane).and_then(|lane| lane.pending.as_ref());
+                pending.is_some_and(|it| self.asked_first(*id, state, it).is_some())
+            }
             (None, _) => true,
         }
     }
 
-    /// Returns whether the receiver only counts a message towards a quorum: it sends nothing, and
-    /// saves only fetched rows.
-    fn only_counts(&self, system: &System, src: Id, dst: Id, msg: Interned<Msg>) -> bool {
+    /// Returns whether the receiver only counts a message towards a quorum: it sends nothing to
+    /// others, and saves only fetched rows.
+    fn only_counts(&self, system: &SystemOf<A>, src: Id, dst: Id, msg: Interned<A::Msg>) -> bool {
         let index = usize::from(dst);
         let state = system.actor_states[index];
         let envelope = Envelope { src, dst, msg };
@@ -218,9 +240,10 @@ impl Reductions {
             let mut next = Cow::Borrowed(Interned::get(state));
             let mut out = Out::new();
             self.actors[index].on_msg(dst, &mut next, src, (*msg).clone(), &mut out);
-            let is_fetched = matches!(&*msg, Msg::Rows(_));
+            let is_fetched = matches!(A::single(&msg), Some(Msg::Rows(_)));
             !out.iter().any(|command| match command {
-                Command::Send(..) => true,
+                // A replica with groups tells itself when each save is synced.
+                Command::Send(to, _) => *to != dst,
                 Command::Save(_) => !is_fetched,
                 Command::SetTimer(..) | Command::CancelTimer(_) => false,
                 Command::ChooseRandom(..) => false,
@@ -229,11 +252,11 @@ impl Reductions {
     }
 
     /// Returns the first actor that must move before any other, and why.
-    fn first_busy_actor(&self, system: &System) -> Option<(Id, Activity)> {
+    fn first_busy_actor(&self, system: &SystemOf<A>) -> Option<(Id, Activity)> {
         self.counting.iter().find_map(|id| {
             let index = usize::from(*id);
             let (state, timers) = (system.actor_states[index], system.timers_set[index]);
-            if let RingState::Node(node) = &*state
+            if let RingState::Node(node) = A::state(&state)
                 && node.sweeping.is_empty()
                 && node.transfers.is_empty()
             {
@@ -247,11 +270,14 @@ impl Reductions {
     /// Returns the canonical permutation of the nodes, or `None` if there is nothing to permute.
     /// Nodes are sorted by a hash of their state and messages. Any order is sound; this one merges
     /// most symmetric states.
-    pub fn representative(&self, system: &System) -> Option<Places> {
-        if self.symmetric.is_empty() || self.is_lossy || self.first_busy_actor(system).is_some() {
+    fn representative(&self, system: &SystemOf<A>) -> Option<Places> {
+        if self.settings.symmetric.is_empty()
+            || self.settings.is_lossy
+            || self.first_busy_actor(system).is_some()
+        {
             return None;
         }
-        let nodes = 0..1 + self.symmetric.iter().flatten().max().copied().unwrap_or(0);
+        let nodes = 0..1 + self.settings.symmetric.iter().flatten().max().copied().unwrap_or(0);
         let is_node = |id: Id| usize::from(id) < nodes.end;
         let digest = BuildHasherDefault::<Mix>::default();
         let own = |node: usize| {
@@ -277,7 +303,7 @@ impl Reductions {
             }
         }
         let mut order: Places = nodes.collect();
-        for group in &self.symmetric {
+        for group in &self.settings.symmetric {
             let mut sorted = Places::from_slice(group);
             insertion_sort(&mut sorted, |node| known[*node]);
             for (place, node) in group.iter().zip(sorted) {
@@ -289,7 +315,7 @@ impl Reductions {
 
     /// Returns all permutations of the symmetric nodes.
     pub fn orders(&self) -> Vec<Vec<usize>> {
-        let count = self.actors.iter().filter(|it| matches!(it, RingActor::Node(_))).count();
+        let count = self.actors.iter().filter(|it| matches!(it.role(), RingActor::Node(_))).count();
         let mut orders = vec![(0..count).collect::<Vec<_>>()];
         let pairs = |group: &Vec<usize>| {
             let group = group.clone();
@@ -300,7 +326,7 @@ impl Reductions {
         };
         // Generate each permutation by swapping the first node with another, then the second, and
         // so on.
-        for (one, other) in self.symmetric.iter().flat_map(pairs) {
+        for (one, other) in self.settings.symmetric.iter().flat_map(pairs) {
             let exchanged = orders.iter().map(|order| {
                 let mut order = order.clone();
                 order.swap(one, other);
@@ -315,7 +341,10 @@ impl Reductions {
     }
 
     /// Permutes the nodes: new node `i` is old node `order[i]`.
-    pub fn reorder(&self, system: &mut System, order: &[usize]) {
+    pub fn reorder(&self, system: &mut SystemOf<A>, order: &[usize])
+    where
+        History: Recorder<A::Msg>,
+    {
         let place = |id: Id| {
             let place = order.iter().position(|old| *old == usize::from(id));
             place.map_or(id, Id::from)
@@ -328,7 +357,7 @@ impl Reductions {
         let nodes: SmallVec<[_; 8]> = order.iter().map(node).collect();
         for (new, (state, timers, is_down, storage)) in nodes.into_iter().enumerate() {
             system.actor_states[new] = state;
-            if let RingState::Node(node) = &*state
+            if let RingState::Node(node) = A::state(&state)
                 && !node.sweeping.is_empty()
             {
                 let key = (Interned::address(state), Places::from_slice(order));
@@ -337,7 +366,7 @@ impl Reductions {
                     for (_, held) in node.sweeping.values_mut() {
                         *held = held.iter().map(|id| place(*id)).collect();
                     }
-                    Interned::new(RingState::Node(node))
+                    Interned::new(A::with_state(&state, RingState::Node(node)))
                 });
             }
             system.timers_set[new] = timers;
@@ -347,15 +376,15 @@ impl Reductions {
     }
 
     /// Returns the activity that an actor must finish before any other actor moves.
-    fn activity(&self, system: &System, id: Id) -> Option<Activity> {
+    fn activity(&self, system: &SystemOf<A>, id: Id) -> Option<Activity> {
         let index = usize::from(id);
-        match &*system.actor_states[index] {
+        match state_of(system, id) {
             RingState::Gateway(state) => {
                 let is_alone = state.lanes.len() == 1;
                 state.lanes.iter().find_map(|(number, lane)| {
                     let timers = &system.timers_set[index];
                     let pending = lane.pending.as_ref()?;
-                    if !counted(pending).is_empty() {
+                    if !self.counted_in_order(id, state, pending).is_empty() {
                         return Some(Activity::Counts);
                     }
                     let waits = matches!(pending.phase, Phase::Waiting);
@@ -365,11 +394,12 @@ impl Reductions {
             }
             RingState::Node(state) => {
                 let mut swept = state.sweeping.iter();
-                let counts = swept.any(|(key, (_, held))| {
-                    !held.is_empty() && !awaited(state, id, key).is_subset(held)
-                });
+                let counts = !self.settings.groups
+                    && swept.any(|(key, (_, held))| {
+                        !held.is_empty() && !awaited(state, id, key).is_subset(held)
+                    });
                 let mut transfers = state.transfers.values();
-                let fetches = !self.one_by_one
+                let fetches = !self.settings.one_by_one
                     && transfers.any(|transfer| transfer.done.iter().any(|done| *done != id));
                 (counts || fetches).then_some(Activity::Counts)
             }
@@ -388,7 +418,7 @@ impl Reductions {
     ) -> Option<bool> {
         let Msg::Rows(Rows { epoch, span, .. }) = msg else { return None };
         let transfer = state.transfers.get(&span.upto)?;
-        if *epoch != state.view.epoch || transfer.done.contains(&src) || self.one_by_one {
+        if *epoch != state.view.epoch || transfer.done.contains(&src) || self.settings.one_by_one {
             return None;
         }
         let old = state.view.old_replicas(span.upto);
@@ -413,20 +443,67 @@ impl Reductions {
     /// Returns whether to deliver a reply now: it completes a quorum, or it is next in order of
     /// sender id and the rest of the quorum is in flight. Returns `None` if the receiver does not
     /// count the reply towards a quorum.
-    fn counts(&self, system: &System, src: Id, dst: Id, msg: Interned<Msg>) -> Option<bool> {
-        // Only these kinds of reply count towards a quorum.
-        if !matches!(
-            *msg,
-            Msg::Vote(_) | Msg::Promise(_) | Msg::Accepted(_) | Msg::Held(_) | Msg::Rows(_)
-        ) {
-            return None;
-        }
+    fn counts(
+        &self,
+        system: &SystemOf<A>,
+        src: Id,
+        dst: Id,
+        msg: Interned<A::Msg>,
+    ) -> Option<bool> {
+        let kind = Kind::of::<A>(&msg)?;
         let state = *system.actor_states.get(usize::from(dst))?;
         let others = system.network.iter().filter(|it| it.dst == dst && it.src != src);
-        let replies = others.filter(|it| discriminant(&*it.msg) == discriminant(&*msg));
-        let replies: Replies = replies.map(|it| (it.src, it.msg)).collect();
-        let key = (Arrival::of(state, &Envelope { src, dst, msg }), Replies::from_slice(&replies));
-        *self.in_order.get(key, || self.counts_among(&replies, &state, src, dst, &msg))
+        let others = others.filter(|it| Kind::of::<A>(&it.msg) == Some(kind));
+        let others: InFlight<A> = others.map(|it| (it.src, it.msg)).collect();
+        let key = (Arrival::of(state, &Envelope { src, dst, msg }), others.clone());
+        *self.in_order.get(key, || {
+            let replies = others.iter().filter_map(|(src, msg)| Some((*src, reply::<A>(msg)?)));
+            let replies = Vec::from_iter(replies);
+            self.counts_among(&replies, A::state(&state), src, dst, &reply::<A>(&msg)?)
+        })
+    }
+
+    /// Returns the replica that an operation's attempt has asked before the others, if it has.
+    fn asked_first(
+        &self,
+        gateway: Id,
+        state: &GatewayState<ProofStore>,
+        pending: &Pending,
+    ) -> Option<Id> {
+        let is_first = pending.attempts == 1 && matches!(pending.phase, Phase::Preparing { .. });
+        let is_grouped = is_first && Traffic::may_be_grouped(&pending.op);
+        let own = self.actors[usize::from(gateway)].asks_first();
+        own.filter(|_| is_grouped && state.view.is_stable())
+    }
+
+    /// Returns the replies that an operation has counted in the order of their senders. The promise
+    /// of a replica that is asked first is not among them: others see when it arrives.
+    fn counted_in_order(
+        &self,
+        gateway: Id,
+        state: &GatewayState<ProofStore>,
+        pending: &Pending,
+    ) -> BTreeSet<Id> {
+        let mut counted = counted(pending);
+        self.asked_first(gateway, state, pending).inspect(|own| _ = counted.remove(own));
+        counted
+    }
+
+    /// Returns whether a gateway has a quorum of conflicting replies to a read.
+    fn has_conflicting_read_quorum(&self, system: &SystemOf<A>, id: Id) -> bool {
+        let (RingActor::Gateway(gateway), RingState::Gateway(state)) =
+            (self.actors[usize::from(id)].role(), state_of(system, id))
+        else {
+            return false;
+        };
+        let mut pending = state.lanes.values().filter_map(|lane| lane.pending.as_ref());
+        pending.any(|pending| match &pending.phase {
+            Phase::Reading { votes } => {
+                let at = position(&pending.key);
+                gateway.is_quorum(&state.view, at, |id| votes.contains_key(&id))
+            }
+            Phase::Preparing { .. } | Phase::Accepting { .. } | Phase::Waiting => false,
+        })
     }
 
     /// Computes `counts`, given the replies of the same kind in flight from other senders.
@@ -438,7 +515,7 @@ impl Reductions {
         dst: Id,
         msg: &Msg,
     ) -> Option<bool> {
-        match (&self.actors[usize::from(dst)], state) {
+        match (self.actors[usize::from(dst)].role(), state) {
             (RingActor::Gateway(gateway), RingState::Gateway(state)) => {
                 let pending = pending_for(state, msg)?;
                 let count = Count::Quorum(pending);
@@ -449,12 +526,12 @@ impl Reductions {
                 let at = position(&pending.key);
                 let is_enough =
                     |all: &BTreeSet<Id>| gateway.is_quorum(&state.view, at, |id| all.contains(&id));
-                let mut all = known.clone();
+                let mut all = known;
                 all.insert(src);
                 if is_enough(&all) {
                     return Some(true); // any sender may complete the quorum
                 }
-                if known.last() > Some(&src) {
+                if self.counted_in_order(dst, state, pending).last() > Some(&src) {
                     return Some(false);
                 }
                 let others = count.senders(replies);
@@ -468,7 +545,8 @@ impl Reductions {
             }
             (RingActor::Node(_), RingState::Node(state)) => {
                 let (key, ballot) = match msg {
-                    Msg::Held(Held { key, ballot, .. }) => (key, ballot),
+                    // With groups, a `Held` also makes the node save its promises.
+                    Msg::Held(Held { key, ballot, .. }) if !self.settings.groups => (key, ballot),
                     Msg::Rows(_) => return self.counts_rows(replies, state, src, dst, msg),
                     _ => return None,
                 };
@@ -494,6 +572,33 @@ enum Activity {
     Counts,
     /// The operation in this request slot was refused, and awaits its retry.
     Waits(u32),
+}
+
+impl Kind {
+    /// Returns the kind of a reply that counts towards a quorum. A group does if it has one key.
+    fn of<A: AnyActor>(msg: &A::Msg) -> Option<Kind> {
+        match (A::single(msg), A::extension(msg)) {
+            (Some(Msg::Vote(_)), _) => Some(Kind::Vote),
+            (Some(Msg::Promise(_)), _) => Some(Kind::Promise),
+            (Some(Msg::Accepted(_)), _) => Some(Kind::Accepted),
+            (Some(Msg::Held(_)), _) => Some(Kind::Held),
+            (Some(Msg::Rows(_)), _) => Some(Kind::Rows),
+            (_, Some(Extension::PromiseKeys(it))) if it.promises.len() == 1 => Some(Kind::Promise),
+            (_, Some(Extension::AcceptedKeys(it))) if it.len() == 1 => Some(Kind::Accepted),
+            _ => None,
+        }
+    }
+}
+
+/// Returns the reply for a single key that a message of some [`Kind`] stands for.
+fn reply<A: AnyActor>(msg: &A::Msg) -> Option<Msg> {
+    match A::extension(msg) {
+        Some(Extension::PromiseKeys(answer)) => {
+            Some(Msg::Promise(answer.promises.first()?.clone().into_promise(Content::default)))
+        }
+        Some(Extension::AcceptedKeys(votes)) => votes.first().cloned().map(Msg::Accepted),
+        _ => A::single(msg).cloned(),
+    }
 }
 
 impl Count<'_> {
@@ -546,116 +651,9 @@ fn counted(pending: &Pending) -> BTreeSet<Id> {
     }
 }
 
-/// Returns whether a gateway has a quorum of conflicting replies to a read.
-fn has_conflicting_read_quorum(this: &Reductions, system: &System, id: Id) -> bool {
-    let index = usize::from(id);
-    let (RingActor::Gateway(gateway), RingState::Gateway(state)) =
-        (&this.actors[index], &*system.actor_states[index])
-    else {
-        return false;
-    };
-    let mut pending = state.lanes.values().filter_map(|lane| lane.pending.as_ref());
-    pending.any(|pending| match &pending.phase {
-        Phase::Reading { votes } => {
-            let at = position(&pending.key);
-            gateway.is_quorum(&state.view, at, |id| votes.contains_key(&id))
-        }
-        Phase::Preparing { .. } | Phase::Accepting { .. } | Phase::Waiting => false,
-    })
-}
-
 /// Returns the other replicas that must hold a tombstone before a node purges it.
 fn awaited<S>(state: &NodeState<S>, id: Id, key: &chainring_model::kv::Key) -> BTreeSet<Id> {
     let mut replicas = state.view.replicas(position(key));
     replicas.remove(&id);
     replicas
-}
-
-/// Returns whether [`answer`] can apply to this kind of message.
-fn is_request(msg: &Msg) -> bool {
-    matches!(
-        msg,
-        Msg::Read(_)
-            | Msg::Prepare(_)
-            | Msg::Accept(_)
-            | Msg::Sweep(_)
-            | Msg::Fetch(_)
-            | Msg::Scan(_)
-            | Msg::Views(coordinator::Msg::Ask(_))
-    )
-}
-
-/// Returns a representative reply, if the request can never change its receiver, even after a
-/// crash. If that reply is obsolete at the requester, so is every other possible reply.
-fn answer(state: &RingState<ProofStore>, msg: &Msg, permanence: Permanence) -> Option<Msg> {
-    let install = |view: &chainring_model::ring::View| {
-        Msg::Views(coordinator::Msg::Install(Install { view: view.clone() }))
-    };
-    match (state, msg) {
-        (RingState::Node(node), msg) => answer_of(node, msg, install(&node.view), permanence),
-        (RingState::Gateway(gateway), Msg::Views(coordinator::Msg::Ask(_))) => {
-            Some(install(&gateway.view))
-        }
-        (RingState::Oracle(oracle), Msg::Views(coordinator::Msg::Ask(_))) => {
-            Some(install(&oracle.view))
-        }
-        (RingState::Coordinator(state), Msg::Views(coordinator::Msg::Ask(_))) => {
-            Some(install(&state.decided))
-        }
-        _ => None,
-    }
-}
-
-/// Implements [`answer`] for a node. A request from an older epoch, or with a ballot up to the
-/// promised one, never changes the node's state. A refusal represents all possible replies, since a
-/// proposer that would ignore the refusal has abandoned the ballot.
-fn answer_of(
-    node: &NodeState<ProofStore>,
-    msg: &Msg,
-    install: Msg,
-    permanence: Permanence,
-) -> Option<Msg> {
-    let epoch = match msg {
-        Msg::Views(coordinator::Msg::Ask(_)) => return Some(install),
-        Msg::Read(Read { epoch, .. })
-        | Msg::Sweep(Sweep { epoch, .. })
-        | Msg::Fetch(Fetch { epoch, .. })
-        | Msg::Scan(Scan { epoch, .. }) => *epoch,
-        Msg::Prepare(Prepare { ballot, .. }) | Msg::Accept(Accept { ballot, .. }) => ballot.epoch,
-        _ => return None,
-    };
-    if epoch != node.view.epoch {
-        return (epoch < node.view.epoch && permanence.epochs).then_some(install);
-    }
-    match msg {
-        Msg::Read(Read { epoch, id, .. }) => {
-            let (accepted, value) = (Ballot::default(), None);
-            Some(Msg::Vote(Vote { epoch: *epoch, id: *id, accepted, voted: true, value }))
-        }
-        Msg::Prepare(Prepare { id, key, ballot }) => {
-            let promised = node.register(position(key), key).promised;
-            let (id, ballot) = (*id, *ballot);
-            let is_refused = promised >= ballot && permanence.promises;
-            is_refused.then_some(Msg::Refuse(Refuse { id, ballot, promised }))
-        }
-        Msg::Accept(Accept { id, key, ballot, rider, .. }) => {
-            let Register { promised, accepted, voted, .. } = node.register(position(key), key);
-            let is_done = accepted == *ballot && voted && rider.is_none();
-            let refuse = Msg::Refuse(Refuse { id: *id, ballot: *ballot, promised });
-            ((promised > *ballot || is_done) && permanence.promises).then_some(refuse)
-        }
-        Msg::Fetch(Fetch { epoch, span, after }) => Some(Msg::Rows(Rows {
-            epoch: *epoch,
-            span: *span,
-            after: after.clone(),
-            rows: Vec::new(),
-            more: false,
-            floors: Floors::default(),
-        })),
-        Msg::Scan(Scan { epoch, ticket, .. }) => {
-            let (epoch, ticket, rows, upto) = (*epoch, *ticket, Vec::new(), None);
-            Some(Msg::Scanned(Scanned { epoch, ticket, rows, upto }))
-        }
-        _ => None,
-    }
 }

@@ -1,6 +1,7 @@
 //! The configuration of a ring model: nodes, gateways, clients and view changes.
 
 mod actors;
+mod ballots;
 mod batches;
 mod display;
 mod encoding;
@@ -469,7 +470,7 @@ impl Setup {
         self.decoded().is_walk
     }
 
-    fn gateways(&self) -> usize {
+    pub(super) fn gateways(&self) -> usize {
         self.clients.iter().map(|client| client.gateway + 1).max().unwrap_or(0)
     }
 

@@ -1,14 +1,16 @@
 //! Generates ring configurations for random walks, with every production feature enabled.
 
+use super::actor::{Actor, Model};
 use super::invariants::{
-    are_annotations_kept, is_at_most_once, is_durable, is_gone_for_good, is_held, is_listed_chosen,
-    is_one_lineage, is_one_value_per_ballot, is_one_view, is_purged_chosen, is_refused_for_good,
+    ON_DISK, are_annotations_kept, are_promises_on_disk, is_at_most_once, is_durable,
+    is_gone_for_good, is_held, is_listed_chosen, is_one_lineage, is_one_value_per_ballot,
+    is_one_view, is_purged_chosen, is_refused_for_good,
 };
 use super::machine::ANNOTATED_KEY;
 use super::model::{note_listing, note_views};
 use super::setup::{Client, CrashTargets, InitialRegister, Setup};
-use super::world::{DEFAULT_RECENT, ProofActor, ProofStore, RingModel, StoredNode, SystemAccess};
-use super::world::{EPOCH, decided};
+use super::world::access::{AnyActor, single_in};
+use super::world::{DEFAULT_RECENT, EPOCH, ProofStore, StoredNode, SystemAccess, decided};
 use crate::checker::intern::QuickMap;
 use crate::checker::walk::{Bounds, Invariant, Live, Walked};
 use crate::claim::{ANNOTATIONS_KEPT, Claim, LISTED_IS_CHOSEN, PURGED_IS_CHOSEN};
@@ -17,6 +19,7 @@ use crate::machine::{reading, writing};
 use crate::simulate::dice::SeededRng;
 use crate::simulate::workload::Workload;
 use chainring_model::kv::Op;
+use chainring_model::ring::msg::Accept;
 use chainring_model::ring::{Msg, RingState};
 use stateright::actor::{Envelope, Id};
 use std::cell::RefCell;
@@ -24,7 +27,7 @@ use std::rc::Rc;
 
 /// The choices for the maximum number of steps in a random walk. Repeating a value makes it more
 /// likely.
-pub(super) const LENGTHS: [usize; 4] = [250, 250, 250, 1_000];
+const LENGTHS: [usize; 4] = [250, 250, 250, 1_000];
 
 /// A limit on attempts per operation, so high that no random walk reaches it.
 const ATTEMPTS: u32 = 1_000;
@@ -117,12 +120,12 @@ fn coordinated(setup: Setup, rng: &mut SeededRng) -> Setup {
     if any() < 2 { setup.leaves(any()).stays() } else { setup }
 }
 
-/// A property of any system whose registers remember so many operations, with its name.
-type Judge<T> = (&'static str, fn(&T, usize) -> bool);
+/// A property of a system whose registers remember so many operations, with its name.
+type Judge = (&'static str, fn(&System, usize) -> bool);
 
-/// Returns the invariants of a configuration that need neither its actors nor its unsynced saves.
-pub(super) fn invariants<T: SystemAccess>(setup: &Setup) -> Vec<Judge<T>> {
-    let mut all: Vec<Judge<T>> = vec![
+/// Returns the invariants of a configuration that do not need its actors.
+fn invariants(setup: &Setup) -> Vec<Judge> {
+    let mut all: Vec<Judge> = vec![
         (Claim::Linearizable.name(), |it, _| it.history().is_linearizable()),
         (Claim::ListingsCurrent.name(), |it, _| it.history().are_listings_current()),
         (Claim::OneValuePerBallot.name(), |it, _| is_one_value_per_ballot(it)),
@@ -144,47 +147,47 @@ pub(super) fn invariants<T: SystemAccess>(setup: &Setup) -> Vec<Judge<T>> {
         all.push((Claim::GoneForGood.name(), |it, _| is_gone_for_good(it)));
         all.push((PURGED_IS_CHOSEN, is_purged_chosen));
     }
+    all.push((Claim::Durable.name(), |it, _| is_durable(it, |id| it.is_ahead_of_disk(id))));
     all
 }
 
 /// Prepares a model and its invariants for a random walk.
-pub fn walked(setup: &Setup, model: RingModel) -> Walked<ProofActor> {
+pub fn walked(setup: &Setup, model: Model) -> Walked<Actor> {
     let recent = setup.recent;
-    let boxed = |(name, holds): Judge<System>| -> Invariant<ProofActor> {
+    let boxed = |(name, holds): Judge| -> Invariant<Actor> {
         (name, Box::new(move |it| holds(it, recent)))
     };
     let mut invariants = Vec::from_iter(invariants(setup).into_iter().map(boxed));
-    let is_saved = |it: &System| is_durable(it, |id| it.is_ahead_of_disk(id));
-    invariants.push((Claim::Durable.name(), Box::new(is_saved)));
     let actors = model.actors().to_vec();
-    let is_listed = move |it: &System| is_listed_chosen(&actors, it, |id| it.is_ahead_of_disk(id));
-    invariants.push((LISTED_IS_CHOSEN, Box::new(is_listed)));
-    let is_finished = |actor: &_, state: &_| {
-        let (ProofActor::Script(script), RingState::Script(state)) = (actor, state) else {
-            return true;
-        };
-        script.is_finished(state)
+    let has_groups = actors.iter().any(|actor| actor.traffic.has_groups());
+    let is_listed = move |it: &System| {
+        let synced = |id| Some(&it.states[usize::from(id)]).filter(|_| !it.is_ahead_of_disk(id));
+        is_listed_chosen(&actors, it, synced)
     };
-    let note_state = note_listing;
+    invariants.push((LISTED_IS_CHOSEN, Box::new(is_listed)));
+    if has_groups {
+        let is_on_disk = |it: &System| are_promises_on_disk::<Actor>(it, Live::messages(it));
+        invariants.push((ON_DISK, Box::new(is_on_disk)));
+    }
     Walked {
         model,
         invariants,
         note_views,
-        note_state,
-        is_finished,
+        note_state: note_listing::<Actor>,
+        is_finished: Actor::is_finished,
         lengths: &LENGTHS,
         bounds: None,
     }
 }
 
-/// Makes a system of the user's one for walks, and returns it with the bounds that it had.
-pub fn unbounded(setup: Setup) -> (Setup, Bounds<ProofActor>) {
+/// Removes the bounds of a user's system, so that it can be walked, and returns them separately.
+pub fn unbounded(setup: Setup) -> (Setup, Bounds<Actor>) {
     let (crashes, last_epoch) = (setup.crashes, EPOCH + setup.views);
     let bounds = Bounds { crashes, last_epoch, decided: |store| Some(decided(store)?.epoch) };
     (Setup { reached: Vec::new(), ..setup.unbounded(CrashTargets::All, false) }, bounds)
 }
 
-type System = Live<ProofActor>;
+type System = Live<Actor>;
 
 impl SystemAccess for System {
     fn history(&self) -> &History {
@@ -192,7 +195,7 @@ impl SystemAccess for System {
     }
 
     fn states(&self) -> impl Iterator<Item = &RingState<ProofStore>> {
-        self.states.iter()
+        self.states.iter().map(Actor::state)
     }
 
     fn stores(&self) -> impl Iterator<Item = Option<&ProofStore>> {
@@ -200,7 +203,11 @@ impl SystemAccess for System {
     }
 
     fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>> {
-        Live::messages(self)
+        Live::messages(self).filter_map(single_in::<Actor>)
+    }
+
+    fn proposals(&self) -> impl Iterator<Item = &Accept> {
+        Live::messages(self).flat_map(|envelope| Actor::proposals(envelope.msg))
     }
 
     fn nodes(&self) -> Vec<Rc<StoredNode>> {
@@ -209,9 +216,7 @@ impl SystemAccess for System {
 }
 
 /// Decodes the nodes' stores. Caches the last result per node, since a step changes only one store.
-pub(super) fn cached_nodes<'a>(
-    disks: impl Iterator<Item = Option<&'a ProofStore>>,
-) -> Vec<Rc<StoredNode>> {
+fn cached_nodes<'a>(disks: impl Iterator<Item = Option<&'a ProofStore>>) -> Vec<Rc<StoredNode>> {
     type Cache = QuickMap<usize, (u64, Option<Rc<StoredNode>>)>;
     thread_local! {
         static CACHE: RefCell<Cache> = RefCell::default();

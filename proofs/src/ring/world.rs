@@ -1,18 +1,20 @@
 //! Types and accessors through which properties inspect a ring system's state.
 
-use crate::checker::intern::{Interned, QuickMap};
+pub(crate) mod access;
+
+use crate::checker::intern::Interned;
 use crate::checker::model::Checked;
 use crate::checker::state::{self, CheckedState};
 use crate::history::History;
 use chainring_model::Without;
 use chainring_model::coordinator;
 use chainring_model::kv::{Key as ClientKey, OpId};
+use chainring_model::ring::msg::Accept;
 use chainring_model::ring::{
     Floors, Key, Msg, Pending, Register, RingActor, RingState, Row, Timer, View,
 };
 use chainring_model::store::{MapStore, Store};
 use stateright::actor::{ActorModelAction, Envelope, Id};
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -56,33 +58,19 @@ pub trait SystemAccess {
     /// Returns each actor's saved store, by id.
     fn stores(&self) -> impl Iterator<Item = Option<&ProofStore>>;
 
-    /// Returns the messages in flight.
+    /// Returns the messages in flight, except those of groups.
     fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>>;
+
+    /// Returns the proposals in flight, also those in groups.
+    fn proposals(&self) -> impl Iterator<Item = &Accept> {
+        self.messages().filter_map(|envelope| match envelope.msg {
+            Msg::Accept(accept) => Some(accept),
+            _ => None,
+        })
+    }
 
     /// Returns each node's decoded store, by id.
     fn nodes(&self) -> Vec<Rc<StoredNode>>;
-}
-
-impl SystemAccess for System {
-    fn history(&self) -> &History {
-        &self.history
-    }
-
-    fn states(&self) -> impl Iterator<Item = &RingState<ProofStore>> {
-        self.actor_states.iter().map(|state| &**state)
-    }
-
-    fn stores(&self) -> impl Iterator<Item = Option<&ProofStore>> {
-        self.actor_storages.iter().map(|store| store.as_deref())
-    }
-
-    fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>> {
-        self.network.iter_deliverable()
-    }
-
-    fn nodes(&self) -> Vec<Rc<StoredNode>> {
-        nodes(self)
-    }
 }
 
 /// The decoded contents of a node's store.
@@ -135,24 +123,7 @@ impl StoredNode {
 
 /// Returns each node's decoded store, by id. Cached, since few distinct stores occur.
 pub fn nodes(system: &System) -> Vec<Rc<StoredNode>> {
-    /// Maximum number of cache entries per thread.
-    const MAX_CACHED: usize = 1 << 16;
-    type Cache = QuickMap<(Id, Interned<ProofStore>), Option<Rc<StoredNode>>>;
-    thread_local! {
-        static CACHE: RefCell<Cache> = RefCell::default();
-    }
-    CACHE.with_borrow_mut(|known| {
-        if known.len() > MAX_CACHED {
-            known.clear();
-        }
-        let stores = system.actor_storages.iter().enumerate();
-        let nodes = stores.filter_map(|(id, store)| {
-            let (id, store) = (Id::from(id), (*store)?);
-            let node = known.entry((id, store));
-            node.or_insert_with(|| StoredNode::of(id, &store).map(Rc::new)).clone()
-        });
-        nodes.collect()
-    })
+    system.nodes()
 }
 
 /// Returns the view that a node or a gateway has saved.
@@ -173,11 +144,7 @@ pub fn decided(store: &ProofStore) -> Option<&View> {
 
 /// Returns whether every client script has finished.
 pub fn finished(model: &RingModel, state: &State) -> bool {
-    let states = &state.system.actor_states;
-    model.actors().iter().zip(states).all(|(actor, state)| match (actor, &**state) {
-        (RingActor::Script(script), RingState::Script(state)) => script.is_finished(state),
-        _ => true,
-    })
+    access::finished(model, state)
 }
 
 /// Returns the messages in flight.
@@ -188,24 +155,10 @@ pub fn messages(system: &System) -> impl Iterator<Item = Envelope<&Msg>> {
 /// Returns the keys in each client's last key listing. The flag says whether the key's replicas
 /// agreed that it exists.
 pub fn found(system: &System) -> impl Iterator<Item = &(ClientKey, bool)> {
-    let found = system.actor_states.iter().filter_map(|state| match &**state {
-        RingState::Script(script) => script.found.as_ref(),
-        _ => None,
-    });
-    found.flat_map(|(_, found)| found)
+    access::found(system)
 }
 
 /// Returns every pending operation with its id.
 pub fn pending(system: &System) -> impl Iterator<Item = (OpId, &Pending)> {
-    let gateways =
-        system.actor_states.iter().enumerate().filter_map(|(id, state)| match &**state {
-            RingState::Gateway(gateway) => Some((Id::from(id), gateway)),
-            _ => None,
-        });
-    gateways.flat_map(|(gateway, state)| {
-        state.lanes.iter().filter_map(move |(lane, known)| {
-            let id = OpId { gateway, incarnation: state.incarnation, lane: *lane, seq: known.seq };
-            known.pending.as_ref().map(|pending| (id, pending))
-        })
-    })
+    access::pending(system)
 }

@@ -6,8 +6,11 @@
 //! shows `w` if a random walk covered both, and is otherwise empty.
 
 use super::Protocol;
-use crate::catalogue::{self, Effort, Subject};
+use crate::catalogue::{self, Effort, Entry, Subject};
+use crate::checker::walk::Run;
 use crate::machine::single;
+use crate::ring::traffic::Traffic;
+use crate::simulate::dice::SeededRng;
 use crate::{chain, ring};
 use chainring_model::kv::{Key, Op};
 use chainring_model::shipped::Feature;
@@ -61,16 +64,17 @@ fn of_chain(setup: &chain::Setup) -> Vec<Topic> {
     topics
 }
 
-fn of_ring(setup: &ring::Setup) -> Vec<Topic> {
+fn of_ring(setup: &ring::Setup, traffic: Traffic) -> Vec<Topic> {
     let ops = || setup.clients.iter().flat_map(|client| &client.ops);
     let signs = [
         (Feature::Deadlines, "Deadline"),
         (Feature::Riders, "Outbid"),
         (Feature::Sweeps, "Held"),
         (Feature::Repairs, "Copies"),
+        (Feature::Groups, "AcceptKeys"),
     ];
     let moves = !setup.plan.is_empty() || setup.coordinators > 0;
-    let mut topics = features(Feature::OF_RING, &setup.switched_off(), &signs);
+    let mut topics = features(Feature::OF_RING, &setup.switched_off(traffic), &signs);
     topics.extend([
         ("batches", setup.has_batches(), None),
         ("changeable set", setup.coordinators > 0 && setup.is_reconfigurable(), None),
@@ -86,28 +90,45 @@ fn of_ring(setup: &ring::Setup) -> Vec<Topic> {
     topics
 }
 
-fn topics(protocol: Protocol, subject: &Subject) -> Option<Vec<Topic>> {
-    match (protocol, subject) {
+fn topics(protocol: Protocol, entry: &Entry) -> Option<Vec<Topic>> {
+    match (protocol, &entry.subject) {
         (Protocol::Chain, Subject::Chain(setup)) => Some(of_chain(setup)),
-        (Protocol::Ring, Subject::Ring(setup)) => Some(of_ring(setup)),
+        (Protocol::Ring, Subject::Ring(setup)) => Some(of_ring(setup, entry.traffic(setup))),
         _ => None,
+    }
+}
+
+/// The topics of a run, and a function that takes the run.
+type Planned = (Vec<Topic>, Box<dyn Fn() -> Run>);
+
+/// Returns the runs of a seed.
+fn runs(protocol: Protocol, seed: u64) -> Vec<Planned> {
+    let first = Box::new(move || protocol.run(seed, None.into()));
+    match protocol.subject(seed) {
+        Subject::Chain(setup) => vec![(of_chain(&setup), first)],
+        Subject::Ring(setup) => {
+            let [single, grouped] =
+                [Traffic::Single, Traffic::Grouped].map(|traffic| of_ring(&setup, traffic));
+            let second = move || ring::groups::walked(&setup, None).run(SeededRng::new(!seed));
+            vec![(single, first), (grouped, Box::new(second))]
+        }
+        _ => unreachable!("only chains and rings are walked"),
     }
 }
 
 /// Returns the coverage table, and the feature pairs that no model or walk covers.
 fn table(protocol: Protocol, seeds: u64) -> (String, Vec<[&'static str; 2]>) {
     let models = catalogue::all().into_iter().filter(|entry| entry.effort == Effort::Default);
-    let models: Vec<_> = models.filter_map(|entry| topics(protocol, &entry.subject)).collect();
+    let models: Vec<_> = models.filter_map(|entry| topics(protocol, &entry)).collect();
     let names: Vec<_> = models[0].iter().map(|(name, ..)| *name).collect();
     let pairs = || (0..names.len()).flat_map(|row| (0..row).map(move |column| (row, column)));
     let searched = |(row, column): (usize, usize)| {
         models.iter().filter(|it| it[row].1 && it[column].1).count()
     };
     let mut empty: BTreeSet<_> = pairs().filter(|pair| searched(*pair) == 0).collect();
-    for seed in 0..seeds {
-        let drawn = topics(protocol, &protocol.subject(seed)).expect("of this protocol");
+    for (drawn, run) in (0..seeds).flat_map(|seed| runs(protocol, seed)) {
         if empty.iter().any(|(row, column)| drawn[*row].1 && drawn[*column].1) {
-            let kinds = protocol.run(seed, None.into()).kinds;
+            let kinds = run().kinds;
             let happened = |(_, has, sign): Topic| has && sign.is_none_or(|it| kinds.contains(it));
             empty.retain(|(row, column)| !(happened(drawn[*row]) && happened(drawn[*column])));
         }
@@ -139,7 +160,7 @@ fn every_pair_meets_in_a_model_or_in_a_walk() {
 
 #[test]
 fn the_default_set_has_each_protocol_with_every_feature() {
-    for name in ["chain-shipped", "ring-shipped"] {
+    for name in ["chain-shipped", "ring-shipped-join", "ring-shipped-crash"] {
         let entry = catalogue::find(name).expect("a model");
         assert_eq!((entry.effort, entry.switched_off()), (Effort::Default, Some(Vec::new())));
     }

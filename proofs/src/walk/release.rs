@@ -9,6 +9,7 @@ use crate::checker::state::Internable;
 use crate::checker::walk::{Walked, kind};
 use crate::claim::PERSIST_THEN_SEND;
 use crate::history::{History, Recorder};
+use crate::ring::traffic::Traffic;
 use crate::simulate::dice::SeededRng;
 use crate::{chain, ring};
 use chainring_model::prune::Prune;
@@ -95,7 +96,10 @@ fn every_message_that_leaves_too_early_is_caught_by_a_default_model() {
     });
     let mut of_ring = waiting(|seed, kinds| {
         let Subject::Ring(setup) = Protocol::Ring.subject(seed) else { panic!("a ring") };
-        ring::walk::walked(&setup, noting(intact.ring(&setup, Pruning::Off), kinds))
+        ring::walk::walked(
+            &setup,
+            noting(intact.ring(&setup, Traffic::Single, Pruning::Off), kinds),
+        )
     });
     assert!(of_chain.len() >= 20 && of_ring.len() >= 28, "{of_chain:?} {of_ring:?}");
     // These queries and hints promise nothing about their sender's disk. Most models never send
@@ -107,7 +111,9 @@ fn every_message_that_leaves_too_early_is_caught_by_a_default_model() {
     for entry in models.filter(|it| it.effort == Effort::Default && it.steps == Steps::Whole) {
         match &entry.subject {
             Subject::Chain(setup) => catch(|| intact.chain(setup, Pruning::On), &mut of_chain),
-            Subject::Ring(setup) => catch(|| intact.ring(setup, Pruning::On), &mut of_ring),
+            Subject::Ring(setup) => {
+                catch(|| intact.ring(setup, entry.traffic(setup), Pruning::On), &mut of_ring)
+            }
             _ => {}
         }
     }

@@ -42,7 +42,7 @@ a coordinator proposes once: 9 + 0 in ends-council, 31432 states
 an undecided vote is left undecided: 13 + 0 in ends-council-crash, 222364 states
 an old word keeps a node out: 5 + 4 in ends-council-return, 5850 states
 a gateway of a ring asks once: 1 + 0 in ends-ring, 224 states
-a gateway of a ring asks again in its first lane alone: 5 + 0 in ends-ring-lanes, 441 states
+a gateway of a ring asks again in its first lane alone: 5 + 0 in ends-ring-lanes, 567 states
 a read waits for every replica: 5 + 1 in ends-ring-read, 125 states
 a refused attempt is the last: 15 + 0 in ends-ring-rivals, 3021 states
 a newcomer fetches once: 6 + 3 in ends-ring-joint-crash, 6361 states

@@ -4,14 +4,15 @@
 use super::contents;
 use crate::claim::ANNOTATIONS_KEPT;
 use crate::ring::machine::{ANNOTATED_KEY, DEADLINE, stored};
-use crate::ring::world::{RingModel, State, SystemAccess};
+use crate::ring::world::SystemAccess;
+use crate::ring::world::access::AnyModel;
 use chainring_model::ring::{Listed, Msg};
 use stateright::Property;
 
 /// Checks that each stored or proposed value has the annotations with which it was written, that
 /// its batch was executed on the preceding version, and that listings report its expiry time.
-pub fn annotations_kept() -> Property<RingModel> {
-    Property::always(ANNOTATIONS_KEPT, |_, state: &State| are_annotations_kept(&state.system))
+pub fn annotations_kept<W: AnyModel>() -> Property<W> {
+    Property::always(ANNOTATIONS_KEPT, |_, state: &W::State| are_annotations_kept(&state.system))
 }
 
 /// Evaluates [`annotations_kept`] on any system.

@@ -3,14 +3,14 @@
 use super::{content_verdicts, contents};
 use crate::claim::Claim;
 use crate::ring::world::SystemAccess;
-use crate::ring::world::{RingModel, State};
+use crate::ring::world::access::AnyModel;
 use stateright::Property;
 use std::collections::BTreeSet;
 
 /// Checks that no register records an operation twice.
-pub fn at_most_once<const RECENT: usize>() -> Property<RingModel> {
+pub fn at_most_once<W: AnyModel, const RECENT: usize>() -> Property<W> {
     Claim::AtMostOnce
-        .always(|_, state: &State| content_verdicts(&state.system, RECENT).at_most_once)
+        .always(|_, state: &W::State| content_verdicts(&state.system, RECENT).at_most_once)
 }
 
 /// Returns whether each register's recent operations are distinct.

@@ -1,29 +1,36 @@
 //! Persist, then send (etcd-io/raft, `doc.go`; Lamport, "Paxos Made Simple", section 2.5: acceptors
 //! answer from stable storage).
 
-use crate::checker::memo::Remembered;
-use crate::checker::state::Mind;
+use crate::checker::intern::Interned;
+use crate::checker::memo::Memo;
 use crate::claim::Claim;
-use crate::ring::world::{ProofActor, ProofStore, RingModel, State, StoredNode};
-use crate::ring::world::{SystemAccess, decided};
+use crate::ring::world::access::{AnyActor, AnyModel};
+use crate::ring::world::{ProofStore, StoredNode, SystemAccess, decided};
 use chainring_model::ring::RingState;
 use stateright::Property;
 use stateright::actor::Id;
 use std::rc::Rc;
 
 /// Checks that the memory of each fully synced actor matches its disk.
-pub fn durable() -> Property<RingModel> {
-    Claim::Durable.always(|_, state: &State| {
-        let is_unsaved = |id| state.system.disks.newest(id).is_some();
-        let mut whole = state.system.minds().filter(|(id, ..)| !state.is_mid_step(*id));
-        whole.all(|mind| is_unsaved(mind.0) || IS_SAVED.of(mind))
+pub fn durable<W: AnyModel>() -> Property<W> {
+    Claim::Durable.always(|_, state: &W::State| {
+        let system = &state.system;
+        let ids = (0..).map(Id::from);
+        let actors = ids.zip(system.actor_states.iter().zip(&system.actor_storages));
+        let mut whole = actors.filter(|(id, _)| !state.is_mid_step(*id));
+        whole.all(|(id, (actor, saved))| {
+            let judge = || {
+                let held = saved.and_then(|saved| StoredNode::of(id, &saved));
+                is_saved(W::Actor::state(actor), saved.as_deref(), held.as_ref())
+            };
+            let key = (id, Interned::address(*actor), *saved);
+            system.disks.newest(id).is_some() || *IS_SAVED.get(key, judge)
+        })
     })
 }
 
-static IS_SAVED: Remembered<Mind<ProofActor>, bool> = Remembered::new(|(id, actor, saved)| {
-    let held = saved.and_then(|saved| StoredNode::of(id, &saved));
-    is_saved(&actor, saved.as_deref(), held.as_ref())
-});
+/// The verdicts, by an actor's id, the address of its state, and its disk.
+static IS_SAVED: Memo<(Id, usize, Option<Interned<ProofStore>>), bool> = Memo::new();
 
 /// Returns whether each running actor's store equals the version that it saved, and the fields it
 /// caches in memory match the store. Skips actors that are partway through a step.

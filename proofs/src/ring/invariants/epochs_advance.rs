@@ -2,10 +2,10 @@
 //! superseded configuration never becomes active again.
 
 use crate::claim::Claim;
-use crate::ring::world::{RingModel, State};
+use crate::ring::world::access::AnyModel;
 use stateright::Property;
 
 /// Checks that no node or coordinator returns to an older view, even after a crash.
-pub fn epochs_advance() -> Property<RingModel> {
-    Claim::EpochsAdvance.always(|_, state: &State| state.system.history.decisions().advance())
+pub fn epochs_advance<W: AnyModel>() -> Property<W> {
+    Claim::EpochsAdvance.always(|_, state: &W::State| state.system.history.decisions().advance())
 }

@@ -4,13 +4,13 @@
 use super::{content_verdicts, newest_view, quorums};
 use crate::claim::Claim;
 use crate::ring::world::SystemAccess;
-use crate::ring::world::{RingModel, State};
+use crate::ring::world::access::AnyModel;
 use stateright::Property;
 use std::collections::BTreeSet;
 
 /// Checks that reading any quorum of the newest stable view finds every acknowledged write.
-pub fn held<const RECENT: usize>() -> Property<RingModel> {
-    Claim::Held.always(|_, state: &State| content_verdicts(&state.system, RECENT).held)
+pub fn held<W: AnyModel, const RECENT: usize>() -> Property<W> {
+    Claim::Held.always(|_, state: &W::State| content_verdicts(&state.system, RECENT).held)
 }
 
 /// Returns whether, for every quorum of the newest stable view, the register with the highest

@@ -1,10 +1,10 @@
 //! Herlihy & Wing, "Linearizability", TOPLAS 1990.
 
 use crate::claim::Claim;
-use crate::ring::world::{RingModel, State};
+use crate::ring::world::access::AnyModel;
 use stateright::Property;
 
 /// Checks that some order of the operations explains what every client saw.
-pub fn linearizable() -> Property<RingModel> {
-    Claim::Linearizable.always(|_, state: &State| state.system.history.is_linearizable())
+pub fn linearizable<W: AnyModel>() -> Property<W> {
+    Claim::Linearizable.always(|_, state: &W::State| state.system.history.is_linearizable())
 }

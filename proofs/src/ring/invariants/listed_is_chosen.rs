@@ -3,48 +3,50 @@
 
 use super::{contents, newest_view};
 use crate::claim::LISTED_IS_CHOSEN;
-use crate::ring::world::{ProofActor, RingModel, State, SystemAccess};
+use crate::ring::world::SystemAccess;
+use crate::ring::world::access::{AnyActor, AnyModel};
 use chainring_model::ring::msg::Scan;
 use chainring_model::ring::place::position;
 use chainring_model::ring::{Listed, Msg};
 use stateright::Property;
-use stateright::actor::{Actor, Command, Id, Out};
+use stateright::actor::{Command, Id, Out};
 use std::borrow::Cow;
 
 /// Checks that if a quorum would report the same register in a key listing, the values of all
 /// higher ballots derive from that register. The check queries the nodes directly in every state,
 /// so it does not depend on a client listing keys at the right moment.
-pub fn listed_is_chosen() -> Property<RingModel> {
-    Property::always(LISTED_IS_CHOSEN, |model: &RingModel, state: &State| {
+pub fn listed_is_chosen<W: AnyModel>() -> Property<W> {
+    Property::always(LISTED_IS_CHOSEN, |model: &W, state: &W::State| {
         let system = &state.system;
-        is_listed_chosen(model.actors(), system, |id| system.disks.newest(id).is_some())
+        is_listed_chosen(model.all_actors(), system, |id| {
+            let state = &*system.actor_states[usize::from(id)];
+            system.disks.newest(id).is_none().then_some(state)
+        })
     })
 }
 
-/// Evaluates [`listed_is_chosen`] on any system. Skips nodes with unsynced saves (`is_ahead`),
-/// which would not reply yet.
-pub fn is_listed_chosen(
-    actors: &[ProofActor],
+/// Evaluates [`listed_is_chosen`] on any system. `state_of` returns `None` for a node with unsynced
+/// saves, which would not reply yet.
+pub fn is_listed_chosen<'a, A: AnyActor>(
+    actors: &[A],
     system: &impl SystemAccess,
-    is_ahead: impl Fn(Id) -> bool,
+    state_of: impl Fn(Id) -> Option<&'a A::State>,
 ) -> bool {
-    let states = Vec::from_iter(system.states());
-    are_pages_chosen(system, |id, scan| {
-        let (index, mut out) = (usize::from(id), Out::new());
-        let state = Some(states[index]).filter(|_| !is_ahead(id))?;
-        actors[index].on_msg(id, &mut Cow::Borrowed(state), id, scan, &mut out);
-        out.into_iter().find_map(|command| match command {
-            Command::Send(_, page @ Msg::Scanned(_)) => Some(page),
+    are_pages_chosen(system, &|id, scan| {
+        let mut out = Out::new();
+        let state = &mut Cow::Borrowed(state_of(id)?);
+        actors[usize::from(id)].on_msg(id, state, id, A::wrap(scan), &mut out);
+        out.iter().find_map(|command| match command {
+            Command::Send(_, msg) => {
+                A::single(msg).filter(|it| matches!(it, Msg::Scanned(_))).cloned()
+            }
             _ => None,
         })
     })
 }
 
 /// Evaluates [`listed_is_chosen`], given a function that has a node answer a `Scan`.
-pub(in crate::ring) fn are_pages_chosen(
-    system: &impl SystemAccess,
-    answer: impl Fn(Id, Msg) -> Option<Msg>,
-) -> bool {
+fn are_pages_chosen(system: &impl SystemAccess, answer: &dyn Fn(Id, Msg) -> Option<Msg>) -> bool {
     let nodes = system.nodes();
     let Some(view) = newest_view(&nodes) else { return true };
     let mut listed: Vec<(Id, Listed)> = Vec::new();

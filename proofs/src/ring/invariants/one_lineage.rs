@@ -4,15 +4,16 @@
 use super::{content_verdicts, contents, newest_view};
 use crate::claim::Claim;
 use crate::ring::world::SystemAccess;
-use crate::ring::world::{RingModel, State};
+use crate::ring::world::access::AnyModel;
 use chainring_model::ring::Ballot;
 use chainring_model::ring::place::position;
 use stateright::Property;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks that once a register value is chosen, the values of all higher ballots derive from it.
-pub fn one_lineage<const RECENT: usize>() -> Property<RingModel> {
-    Claim::OneLineage.always(|_, state: &State| content_verdicts(&state.system, RECENT).one_lineage)
+pub fn one_lineage<W: AnyModel, const RECENT: usize>() -> Property<W> {
+    Claim::OneLineage
+        .always(|_, state: &W::State| content_verdicts(&state.system, RECENT).one_lineage)
 }
 
 /// Returns whether each register value that a quorum has voted for is equal to, or an ancestor of,

@@ -4,14 +4,14 @@
 use super::{content_verdicts, contents};
 use crate::claim::Claim;
 use crate::ring::world::SystemAccess;
-use crate::ring::world::{RingModel, State};
+use crate::ring::world::access::AnyModel;
 use stateright::Property;
 use std::collections::BTreeMap;
 
 /// Checks that all copies of a key's ballot, stored or in flight, have the same content.
-pub fn one_value_per_ballot<const RECENT: usize>() -> Property<RingModel> {
+pub fn one_value_per_ballot<W: AnyModel, const RECENT: usize>() -> Property<W> {
     Claim::OneValuePerBallot
-        .always(|_, state: &State| content_verdicts(&state.system, RECENT).one_value_per_ballot)
+        .always(|_, state: &W::State| content_verdicts(&state.system, RECENT).one_value_per_ballot)
 }
 
 /// Returns whether each ballot of a key has only one register value.

@@ -4,14 +4,14 @@
 use crate::claim::Claim;
 use crate::history::is_one_an_epoch;
 use crate::ring::world::SystemAccess;
-use crate::ring::world::{RingModel, State};
+use crate::ring::world::access::AnyModel;
 use chainring_model::coordinator;
 use chainring_model::ring::{Msg, RingState};
 use stateright::Property;
 
 /// Checks that each epoch has only one view that is decided, announced or installed.
-pub fn one_view() -> Property<RingModel> {
-    Claim::OneView.always(|_, state: &State| is_one_view(&state.system))
+pub fn one_view<W: AnyModel>() -> Property<W> {
+    Claim::OneView.always(|_, state: &W::State| is_one_view(&state.system))
 }
 
 /// Returns whether all decided, installed and in-flight views of each epoch are equal.

@@ -3,13 +3,16 @@
 
 use super::contents;
 use crate::claim::PURGED_IS_CHOSEN;
-use crate::ring::world::{RingModel, State, SystemAccess};
+use crate::ring::world::SystemAccess;
+use crate::ring::world::access::AnyModel;
 use stateright::Property;
 
 /// Checks that every ballot above a purged tombstone builds on the delete. Applies to one-key
 /// systems, since a node records only the highest ballot and version purged across all keys.
-pub fn purged_is_chosen<const RECENT: usize>() -> Property<RingModel> {
-    Property::always(PURGED_IS_CHOSEN, |_, state: &State| is_purged_chosen(&state.system, RECENT))
+pub fn purged_is_chosen<W: AnyModel, const RECENT: usize>() -> Property<W> {
+    Property::always(PURGED_IS_CHOSEN, |_, state: &W::State| {
+        is_purged_chosen(&state.system, RECENT)
+    })
 }
 
 /// Returns whether every value with a ballot above a node's highest purged ballot is the purged

@@ -4,13 +4,13 @@
 use super::{content_verdicts, contents};
 use crate::claim::Claim;
 use crate::ring::world::SystemAccess;
-use crate::ring::world::{RingModel, State};
+use crate::ring::world::access::AnyModel;
 use stateright::Property;
 
 /// Checks that no register contains a write that was refused as unavailable.
-pub fn refused_for_good<const RECENT: usize>() -> Property<RingModel> {
+pub fn refused_for_good<W: AnyModel, const RECENT: usize>() -> Property<W> {
     Claim::RefusedForGood
-        .always(|_, state: &State| content_verdicts(&state.system, RECENT).refused_for_good)
+        .always(|_, state: &W::State| content_verdicts(&state.system, RECENT).refused_for_good)
 }
 
 /// Returns whether every write refused as unavailable is absent from all registers and proposals.

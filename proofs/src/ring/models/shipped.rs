@@ -1,5 +1,5 @@
-//! Ring models with every production feature enabled. An exhaustive search is feasible only with
-//! one client; random walks cover more clients.
+//! Ring models with every production feature enabled; `groups.rs` has two more. An exhaustive
+//! search is feasible only with one client. Random walks cover more clients.
 
 use crate::checker::entry::Entry;
 use crate::ring::{Client, Planted, Reached, Setup};
@@ -20,7 +20,7 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
         ),
         Entry::new(
             "ring-shipped-join",
-            "two nodes with every feature but groups: a key is deleted while a third one joins",
+            "two nodes with every feature: a key is deleted while a third one joins",
             deletes
                 .of_two()
                 .planted([0, 1], Planted::value(0, "1"))

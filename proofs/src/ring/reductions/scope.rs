@@ -1,19 +1,22 @@
 //! Defines a ring model's bounds, which messages it delivers immediately, and which nodes are
 //! symmetric.
 
-use crate::checker::intern::Interned;
+use crate::checker::checked::ActionOf;
 use crate::ring::setup::{CrashTargets, Setup};
-use crate::ring::world::{self, Action, EPOCH, System};
+use crate::ring::traffic::Traffic;
+use crate::ring::world::access::{AnyActor, SystemOf, pending, state_of};
+use crate::ring::world::{EPOCH, SystemAccess};
 use chainring_model::coordinator;
+use chainring_model::extension::Extension;
 use chainring_model::ring::{Msg, Phase, Report, RingState, Timer};
 use stateright::actor::{ActorModelAction, Id};
 use std::collections::BTreeMap;
 
 impl Setup {
     /// Returns the groups of interchangeable nodes, for symmetry reduction. Nodes are
-    /// interchangeable if they belong to the same rings and never join a ring. There are no groups
-    /// unless every ring stores the key on all its members.
-    pub(in crate::ring) fn symmetric_nodes(&self) -> Vec<Vec<usize>> {
+    /// interchangeable if they belong to the same rings and never join a ring, and no gateway asks
+    /// them first. There are no groups unless every ring stores the key on all its members.
+    pub(in crate::ring) fn symmetric_nodes(&self, traffic: Traffic) -> Vec<Vec<usize>> {
         let rings: Vec<&Vec<usize>> = [&self.ring]
             .into_iter()
             .chain(self.plan.iter().flat_map(|(old, new)| [old, new]))
@@ -28,7 +31,9 @@ impl Setup {
             return Vec::new();
         }
         let mut groups: BTreeMap<Vec<bool>, Vec<usize>> = BTreeMap::new();
-        for node in self.ring.iter().filter(|_| self.ring.len() <= 3) {
+        let asked_first = self.asked_first(traffic);
+        for node in self.ring.iter().filter(|it| self.ring.len() <= 3 && !asked_first.contains(it))
+        {
             // Exclude a node that leaves the ring and later rejoins.
             let signature = rings.iter().map(|ring| ring.contains(node)).collect::<Vec<_>>();
             let returns = signature.windows(2).any(|pair| pair == [false, true]);
@@ -45,34 +50,38 @@ impl Setup {
     /// - `Forget` at a gateway with no prepared ballot, which would change nothing;
     /// - views beyond the model's limit, and second ballots of coordinators, which only a crash or
     ///   a lost message would need.
-    pub(in crate::ring) fn is_in_scope(&self, system: &System, action: &Action) -> bool {
-        let open = |id: &Id| match &*system.actor_states[usize::from(*id)] {
+    pub(in crate::ring) fn is_in_scope<A: AnyActor>(
+        &self,
+        system: &SystemOf<A>,
+        action: &ActionOf<A>,
+    ) -> bool {
+        let open = |id: &Id| match state_of(system, *id) {
             RingState::Coordinator(state) => state.decided.epoch < EPOCH + self.views,
             _ => true,
         };
         match action {
             ActorModelAction::Timeout(_, Timer::Follow) => false,
             ActorModelAction::Timeout(id, Timer::Forget) => {
-                let state = &*system.actor_states[usize::from(*id)];
+                let state = state_of(system, *id);
                 matches!(state, RingState::Gateway(state) if !state.kept.is_empty())
             }
             ActorModelAction::Timeout(id, Timer::Views(_)) => {
-                let RingState::Coordinator(state) = &*system.actor_states[usize::from(*id)] else {
+                let RingState::Coordinator(state) = state_of(system, *id) else {
                     return false;
                 };
                 open(id) && state.proposal.is_none() && state.promised.is_none()
             }
-            ActorModelAction::Deliver { dst, msg, .. } => match Interned::get(*msg) {
-                Msg::Views(coordinator::Msg::Report(Report::Reform { .. }))
+            ActorModelAction::Deliver { dst, msg, .. } => match A::single(msg) {
+                Some(Msg::Views(coordinator::Msg::Report(Report::Reform { .. })))
                     if self.decoded().removes_during_move =>
                 {
-                    let nodes = world::nodes(system);
+                    let nodes = system.nodes();
                     open(dst)
                         && nodes
                             .iter()
                             .any(|node| !node.view.old.has(node.id) && !node.registers.is_empty())
                 }
-                Msg::Views(coordinator::Msg::Report(_)) => open(dst),
+                Some(Msg::Views(coordinator::Msg::Report(_))) => open(dst),
                 _ => true,
             },
             _ => true,
@@ -81,14 +90,14 @@ impl Setup {
 }
 
 /// Returns whether a message passes between a client and its gateway, inside one process.
-pub(in crate::ring) fn is_local(msg: &Msg) -> bool {
-    matches!(msg, Msg::Opened(_) | Msg::Invoke(_) | Msg::Return(_))
+pub(in crate::ring) fn is_local<A: AnyActor>(msg: &A::Msg) -> bool {
+    matches!(A::single(msg), Some(Msg::Opened(_) | Msg::Invoke(_) | Msg::Return(_)))
+        || matches!(A::extension(msg), Some(Extension::InvokeKeys(_)))
 }
 
 /// Returns whether no gateway has begun a ballot beyond this round.
-pub(in crate::ring) fn is_within(system: &System, rounds: u64) -> bool {
-    let mut pending = world::pending(system);
-    pending.all(|(_, pending)| match &pending.phase {
+pub(in crate::ring) fn is_within(system: &impl SystemAccess, rounds: u64) -> bool {
+    pending(system).all(|(_, pending)| match &pending.phase {
         Phase::Preparing { ballot, .. } => ballot.round() <= rounds,
         Phase::Reading { .. } | Phase::Accepting { .. } | Phase::Waiting => true,
     })

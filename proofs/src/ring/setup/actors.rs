@@ -2,10 +2,13 @@
 //! disabled.
 
 use super::{InitialRegister, KEY_BEFORE, Setup};
+use crate::ring::actor::Actor;
 use crate::ring::machine::OfRegister;
+use crate::ring::traffic::Traffic;
 use crate::ring::world::{ProofActor, ProofStore};
 use chainring_model::Without;
 use chainring_model::coordinator::{self, Coordinator};
+use chainring_model::grouping::Grouping;
 use chainring_model::ring::{
     Floors, Gateway, Key, Lists, Nested, Node, Oracle, RingActor, Row, Script, Timeouts,
 };
@@ -21,9 +24,14 @@ impl Setup {
         Setup { deadlines: true, ..self.riders().sweeps().repairs(repairing) }
     }
 
+    /// Returns whether all features that have a field are enabled.
+    pub(crate) fn is_shipped(&self) -> bool {
+        self.deadlines && self.riders && self.sweeps && self.repairs.is_some()
+    }
+
     /// Returns the actor builder. Features that have no field in `Setup` are enabled only if all
     /// other features are.
-    fn builder(&self, mechanisms: Without) -> RingActors<Without> {
+    fn builder(&self, mechanisms: Without, groups: bool) -> RingActors<Without> {
         let timeouts = Timeouts {
             deadline: Some(Duration::ZERO),
             keep: Some(Duration::ZERO),
@@ -32,14 +40,14 @@ impl Setup {
             views: coordinator::Timeouts { pause: 1, ..Default::default() },
             ..Timeouts::default()
         };
-        let is_shipped = self.deadlines && self.riders && self.sweeps && self.repairs.is_some();
         let features = [
             (Feature::Deadlines, self.deadlines),
             (Feature::Riders, self.riders),
             (Feature::Sweeps, self.sweeps),
             (Feature::Repairs, self.repairs.is_some()),
-            (Feature::Rewrites, is_shipped),
-            (Feature::RejoinDelay, is_shipped),
+            (Feature::Rewrites, self.is_shipped()),
+            (Feature::RejoinDelay, self.is_shipped()),
+            (Feature::Groups, groups),
         ];
         let all = RingActors::new(timeouts, self.recent, mechanisms).attempts(self.attempts);
         let off = features.into_iter().filter(|(_, is_on)| !is_on);
@@ -47,13 +55,31 @@ impl Setup {
     }
 
     /// Returns the production features that this configuration disables.
-    pub(crate) fn switched_off(&self) -> Vec<Feature> {
-        self.builder(Without(None)).switched_off()
+    pub(crate) fn switched_off(&self, traffic: Traffic) -> Vec<Feature> {
+        self.builder(Without(None), traffic.has_groups()).switched_off()
     }
 
-    /// Builds the actors and their initial stores.
+    /// Builds the actors that nodes run, and their initial stores.
+    pub(in crate::ring) fn node_actors(
+        &self,
+        mechanisms: Without,
+        traffic: Traffic,
+    ) -> Vec<(Actor, Option<ProofStore>)> {
+        let crash_together = self.processes().concat();
+        let mortal = [self.mortal(), crash_together].concat();
+        let of_node = |(id, (actor, store)): (usize, _)| {
+            // The gateways follow the nodes, and the nth of each share a process.
+            let own = Id::from(id % self.nodes);
+            let node = Grouping { actor, own, without: None };
+            let may_crash = self.crashes > 0 && mortal.contains(&id.into());
+            (Actor { node, pipeline: None, traffic, may_crash }, store)
+        };
+        self.actors(mechanisms).into_iter().enumerate().map(of_node).collect()
+    }
+
+    /// Builds the released actors, which know no groups, and their initial stores.
     pub fn actors(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
-        let builder = self.builder(mechanisms);
+        let builder = self.builder(mechanisms, false);
         let view = self.view();
         let gateway = |number: usize| Id::from(self.nodes + number);
         let script = |number: usize| Id::from(self.nodes + self.gateways() + number);

@@ -1,10 +1,14 @@
 //! The overview of one key of a ring.
 
 use super::{Node, Overview, holding, listed};
-use crate::ring::world::{StoredNode, System, decided, installed, nodes, pending};
+use crate::ring::actor::Actor;
+use crate::ring::world::access::{SystemOf, pending};
+use crate::ring::world::{StoredNode, SystemAccess, decided, installed};
 use chainring_model::ring::place::position;
 use chainring_model::ring::{Ballot, Phase, RingState, View};
 use stateright::actor::Id;
+
+type System = SystemOf<Actor>;
 
 /// Describes a ring, with each node's register of `key`. Returns `None` if no actor has a view.
 pub(crate) fn of_ring(system: &System, key: &str, names: &[String]) -> Option<Overview> {
@@ -20,7 +24,7 @@ pub(crate) fn of_ring(system: &System, key: &str, names: &[String]) -> Option<Ov
         pending(system).map(|(id, it)| (listed([id.gateway], names), phase(&it.phase, names)));
     Some(Overview {
         view: view_in_words(view.epoch, key, view.is_stable(), [&old, &new]),
-        nodes: nodes(system).iter().map(|disk| node(system, view, disk, key, names)).collect(),
+        nodes: system.nodes().iter().map(|disk| node(system, view, disk, key, names)).collect(),
         key: Some((key.to_string(), at)),
         others: others.collect(),
     })
@@ -40,12 +44,14 @@ pub(super) fn view_in_words(
 
 fn node(system: &System, newest: &View, disk: &StoredNode, key: &str, names: &[String]) -> Node {
     let (id, at) = (disk.id, position(key.as_bytes()));
-    let memory = match &*system.actor_states[usize::from(id)] {
+    let state = &system.actor_states[usize::from(id)].grouping;
+    let memory = match &state.ring {
         RingState::Node(state) => StoredNode::of(id, &state.store),
         _ => None,
     };
     let stored = memory.as_ref().unwrap_or(disk);
-    let register = stored.register(&key.into());
+    let in_memory = state.memory.register(at, &key.into());
+    let register = in_memory.cloned().unwrap_or_else(|| stored.register(&key.into()));
     let mut tokens = newest.new.tokens.iter().chain(&*newest.old.tokens);
     let mut fields = vec![
         ("epoch", stored.view.epoch.to_string()),
@@ -54,6 +60,9 @@ fn node(system: &System, newest: &View, disk: &StoredNode, key: &str, names: &[S
     ];
     if stored.floors.ballot != Ballot::default() {
         fields.push(("floor", ballot(stored.floors.ballot, names)));
+    }
+    if state.memory.fence() != Ballot::default() {
+        fields.push(("fence", ballot(state.memory.fence(), names)));
     }
     Node {
         name: listed([id], names),
@@ -71,6 +80,7 @@ fn node(system: &System, newest: &View, disk: &StoredNode, key: &str, names: &[S
         fields,
         flags: holding(&[
             ("copy, no vote", !register.voted),
+            ("promise in memory", in_memory.is_some()),
             ("fetching", stored.fetching),
             ("not synced", stored != disk),
         ]),

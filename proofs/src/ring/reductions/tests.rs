@@ -1,0 +1,85 @@
+//! Compares the reduced models with groups to those that keep every step.
+
+use crate::checker::graph::Graph;
+use crate::checker::intern::fingerprint;
+use crate::checker::reduce::Pruning;
+use crate::checker::run::{Options, run};
+use crate::ring::actor::{Actor, Model};
+use crate::ring::traffic::Traffic;
+use crate::ring::world::access::{StateOf, pending};
+use crate::ring::{Client, CrashTargets, InitialRegister, Setup};
+use chainring_model::Without;
+use chainring_model::kv::Op;
+use chainring_model::ring::Phase;
+use stateright::Property;
+use std::collections::BTreeSet;
+
+const COUNT: Op = Op::Increment(1);
+
+fn small() -> Vec<Setup> {
+    let writer = || Setup::new([Client::new(0, [COUNT])]).attempts(1);
+    let rivals = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
+    let alone = |setup| Setup { nodes: 1, ring: vec![0], ..setup };
+    let setups = [
+        writer(),
+        writer().of_two().crashes(1, CrashTargets::Nodes),
+        writer().of_two().planted([0], InitialRegister::value(0, "1")).repairs([1]),
+        Setup::new([Client::new(0, [COUNT, COUNT])]).attempts(1).of_two(),
+        alone(writer().attempts(2)).plan(&[(&[0], &[1]), (&[1], &[1])]),
+        alone(rivals.attempts(2)),
+    ];
+    setups.map(Setup::in_batches).into()
+}
+
+/// Returns whether a gateway is counting replies or awaiting a retry.
+fn is_in_between(state: &StateOf<Actor>) -> bool {
+    pending(&state.system).any(|(_, pending)| match &pending.phase {
+        Phase::Reading { votes } => !votes.is_empty(),
+        Phase::Preparing { promised, .. } => !promised.is_empty(),
+        Phase::Accepting { accepted, .. } => !accepted.is_empty(),
+        Phase::Waiting => true,
+    })
+}
+
+/// Returns the states of actors, disks and histories, up to the order of symmetric nodes.
+fn reachable(setup: &Setup, pruning: Pruning) -> BTreeSet<Option<u64>> {
+    let traffic = Traffic::Grouped;
+    let model = setup.node_model(traffic, Without(None), pruning);
+    let digest = |state: &StateOf<Actor>| {
+        let images = setup.images_of(model.actors(), traffic, &state.system).into_iter();
+        images.map(|it| fingerprint((it.actor_states, it.history, it.actor_storages))).min()
+    };
+    Graph::of(&model).states().filter(|state| !is_in_between(state)).map(digest).collect()
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn the_reductions_reach_the_same_states_with_groups() {
+    for setup in small() {
+        let reduced = reachable(&setup, Pruning::On);
+        assert!(reduced.len() > 5, "{setup}");
+        assert!(reduced == reachable(&setup, Pruning::Steps), "{setup}");
+    }
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_dropped_message_never_has_an_effect_with_groups() {
+    for setup in small().into_iter().skip(1) {
+        let model = || {
+            let model = setup.node_model(Traffic::Grouped, Without(None), Pruning::Audit);
+            model.property(Property::always("audit", Model::audit))
+        };
+        let report = run(model, &Options::default());
+        assert!(report.exhaustive && report.stands(), "{setup}: {report}");
+    }
+}
+
+#[test]
+fn without_groups_a_node_has_as_many_states_as_the_released_actor() {
+    let rivals = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT])));
+    let setup = rivals.attempts(1).in_batches();
+    let released = Graph::of(&setup.model(Without(None), Pruning::On)).states().count();
+    let model = setup.node_model(Traffic::Single, Without(None), Pruning::On);
+    assert_eq!(Graph::of(&model).states().count(), released);
+}

@@ -1,0 +1,26 @@
+//! The setting of a built-in model for which the released [`Setup`] has no field.
+
+use chainring_model::kv::Op;
+
+/// The messages that a model's clients send, and that its network delivers.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Traffic {
+    /// Clients send their writes in groups, and replicas keep their promises in memory.
+    Grouped,
+    /// Clients send no groups, and the network loses each refusal that arrives after its attempt
+    /// has ended. A node's actor then takes the same steps as the released one. A late refusal
+    /// would raise the gateway's ballot counter.
+    Single,
+}
+
+impl Traffic {
+    pub fn has_groups(self) -> bool {
+        self == Traffic::Grouped
+    }
+
+    /// Returns whether a node would send this operation in a group of writes. It sends the single
+    /// operations that rewrite, list and flush keys alone.
+    pub fn may_be_grouped(op: &Op) -> bool {
+        op.batch().is_some() && !op.is_read()
+    }
+}
