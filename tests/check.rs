@@ -96,10 +96,11 @@ fn crashes_without_a_view_change_say_what_is_left_out() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
-fn the_first_systems_of_the_readme_catch_its_stale_read() {
+fn the_first_systems_of_the_manual_catch_the_stale_read() {
     let readme = include_str!("../README.md");
     let first = readme.split("-- check ").nth(1).and_then(|it| it.split(' ').next());
-    let own = readme.split("\nchainring check chain ").nth(1).and_then(|it| it.lines().next());
+    let manual = include_str!("../docs/exploring.md");
+    let own = manual.split("\nchainring check chain ").nth(1).and_then(|it| it.lines().next());
     for system in [first.expect("a model"), &format!("chain {}", own.expect("a system"))] {
         let list = said(&words(&format!("check {system} --list -v")), 0).replace('\n', " ");
         let list = list.split_whitespace().collect::<Vec<_>>().join(" ");

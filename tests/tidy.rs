@@ -153,12 +153,13 @@ fn pages_and_paths_that_are_named_exist() {
 }
 
 #[test]
-fn the_readme_links_to_every_page() {
-    let readme = files::read("README.md").text;
-    let pages = with_ending("md").into_iter().map(|page| page.path);
-    let is_missing = |path: &String| !readme.contains(&format!("]({path})"));
-    let found: Vec<_> = pages.filter(|path| path.starts_with("docs/")).filter(is_missing).collect();
-    assert_none("Add these to the table in README.md", &found);
+fn the_index_links_to_every_page() {
+    let index = files::read("docs/README.md").text;
+    let pages = with_ending("md");
+    let pages = pages.iter().filter_map(|page| page.path.strip_prefix("docs/"));
+    let is_missing = |path: &&str| *path != "README.md" && !index.contains(&format!("]({path})"));
+    let found: Vec<_> = pages.filter(is_missing).map(str::to_string).collect();
+    assert_none("Add these to the table in docs/README.md", &found);
 }
 
 #[test]
@@ -239,14 +240,14 @@ fn the_code_that_runs_an_actor_is_that_of_its_example() {
 }
 
 #[test]
-fn the_handler_in_the_readme_is_that_of_its_source() {
+fn the_handler_in_the_manual_is_that_of_its_source() {
     const SOURCE: &str = "model/src/chain/replica/updates.rs";
-    let readme = files::read("README.md").text;
-    let code = readme.split("```rust\n").nth(1).and_then(|rest| rest.split("```").next());
-    let shown: Vec<_> = code.expect("the README shows a handler").lines().map(str::trim).collect();
+    let page = files::read("docs/verification.md").text;
+    let code = page.split("```rust\n").nth(1).and_then(|rest| rest.split("```").next());
+    let shown: Vec<_> = code.expect("the page shows a handler").lines().map(str::trim).collect();
     let source = files::read(SOURCE).text;
     let lines: Vec<_> = source.lines().map(str::trim).filter(|it| !it.starts_with("//")).collect();
-    assert!(readme.contains(&format!("]({SOURCE})")), "README.md: link to {SOURCE}");
+    assert!(page.contains(&format!("](../{SOURCE})")), "verification.md: link to {SOURCE}");
     let is_there = lines.windows(shown.len()).any(|lines| lines == shown);
-    assert!(is_there, "README.md: copy the excerpt again from {SOURCE}, without its comments");
+    assert!(is_there, "verification.md: copy the excerpt from {SOURCE}, without its comments");
 }
