@@ -106,7 +106,7 @@ fn writes_that_wait_for_request_slots_still_travel_in_groups() {
     const DEPTH: usize = 64;
     let cluster = Cluster::of(Protocol::Ring, 3);
     cluster.until_newest_level();
-    // A stall of the disk lets waiting writes go on alone, so one round may not do.
+    // While the disk stalls a node forms no groups, so one round may not do.
     eventually("nearly all writes of a round are in groups", || {
         let before = info(&cluster, 0, "keys_written_in_groups");
         let clients = Vec::from_iter((0..CLIENTS).map(|client| {

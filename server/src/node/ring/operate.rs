@@ -12,6 +12,7 @@ mod removed;
 mod rewrites;
 mod status;
 mod unknown_sizes;
+mod writes;
 
 use crate::config::OnQuorumLoss;
 use crate::node::observe::ActorStatus;

@@ -27,7 +27,7 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 /// The number of ordinary request slots (lanes). A chain's gateway retries operations in
@@ -73,7 +73,7 @@ struct Inner<P: Protocol> {
     to_gateway: Inbox<P::Msg>,
     courier: Arc<MessageSender<P::Msg>>,
     incarnation: watch::Sender<Option<u32>>,
-    lanes: Semaphore,
+    lanes: Arc<Semaphore>,
     deadline: Duration,
     /// The round trip to the farthest node, in microseconds.
     round_trip: AtomicU64,
@@ -147,7 +147,7 @@ impl<P: Traffic> GatewayClient<P> {
             to_gateway,
             courier,
             incarnation: watch::Sender::new(None),
-            lanes: Semaphore::new(LANES as usize),
+            lanes: Arc::new(Semaphore::new(LANES as usize)),
             deadline,
             round_trip: AtomicU64::new(0),
             writes: Window::new(),
@@ -357,22 +357,29 @@ impl<P: Traffic> GatewayClient<P> {
         outcome
     }
 
-    /// Returns the number of free request slots.
-    pub fn free_slots(&self) -> usize {
-        self.0.lanes.available_permits()
+    /// Takes up to `most` free request slots. None is free while an operation waits for one.
+    pub fn free_slots(&self, most: usize) -> Option<OwnedSemaphorePermit> {
+        let count = most.min(self.0.lanes.available_permits()) as u32; // at most `LANES`
+        (count > 0).then(|| Arc::clone(&self.0.lanes).try_acquire_many_owned(count).ok())?
     }
 
-    /// Submits small batches of writes in the one message that `pack` makes of their ids. Returns
-    /// where their outcomes arrive, or `None` if there are not `count` free request slots.
+    /// Waits for request slots in the same queue as single operations, and is refused as they are:
+    /// see [`Inner::wait`].
+    pub async fn wait_for_slots(&self, count: u32) -> Option<OwnedSemaphorePermit> {
+        self.0.wait(Arc::clone(&self.0.lanes).acquire_many_owned(count)).await?.ok()
+    }
+
+    /// Submits a small batch of writes in each of `slots`, in the one message that `pack` makes of
+    /// their ids. Returns where their outcomes arrive, or `None` if the gateway has not opened.
     pub fn invoke_group(
         &self,
-        count: usize,
+        slots: OwnedSemaphorePermit,
         pack: impl FnOnce(&[OpId]) -> P::Msg,
     ) -> Option<Vec<oneshot::Receiver<Outcome>>> {
         let (client, incarnation) = (&self.0, self.incarnation()?);
-        client.lanes.try_acquire_many(count.try_into().ok()?).ok()?.forget();
-        let begun = (0..count).map(|_| client.begin(incarnation, true, false, None));
+        let begun = (0..slots.num_permits()).map(|_| client.begin(incarnation, true, false, None));
         let (ids, outcomes): (Vec<_>, _) = begun.unzip();
+        slots.forget();
         if !client.to_gateway.try_deliver(client.id, pack(&ids)) {
             ids.into_iter().for_each(|id| self.returned(id, UNSENT));
         }
@@ -494,6 +501,22 @@ mod tests {
         let all = client.0.writes.enter(usize::MAX, Instant::now().into_std());
         assert!(timeout(Duration::from_secs(60), all).await.unwrap().is_some());
         assert_eq!(client.0.lanes.available_permits(), LANES as usize);
+    }
+
+    #[tokio::test]
+    async fn a_group_gets_slots_in_its_turn_and_is_refused_behind_a_failure() {
+        let client = client();
+        for failures in [0, 1] {
+            let all = client.free_slots(usize::MAX).unwrap();
+            let mut group = pin!(client.wait_for_slots(3));
+            let mut later = pin!(client.0.lanes.acquire_many(LANES));
+            assert!(timeout(SOON, &mut group).await.is_err());
+            assert!(timeout(SOON, &mut later).await.is_err());
+            client.0.late.fetch_add(failures, Ordering::Relaxed);
+            drop(all);
+            assert!(client.free_slots(1).is_none());
+            assert_eq!(group.await.map(|it| it.num_permits()), (failures == 0).then_some(3));
+        }
     }
 
     #[tokio::test]

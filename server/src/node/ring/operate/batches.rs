@@ -9,6 +9,7 @@
 use super::groups::{Groups, KeyBatch};
 use super::pace::Pace;
 use super::unknown_sizes::UnknownSizes;
+use super::writes::Writes;
 use crate::node::ring::RingProtocol;
 use crate::node::session::batches::{Runs, settle, take_batch};
 use crate::node::session::client::GatewayClient;
@@ -54,6 +55,7 @@ pub(super) async fn gather(
 ) {
     let (waiting, paces) = Default::default();
     let mut queues = Queues { client: &client, waiting, paces, hottest: None };
+    let mut writes = Writes::new(groups.node.clone());
     let (mut in_flight, mut resting) = (FuturesUnordered::new(), FuturesUnordered::new());
     let (mut arrived, mut ready, mut alone) = (Vec::new(), Vec::new(), Vec::new());
     // Tokio makes system calls for a timer that is due before all others. So this one is not
@@ -89,6 +91,7 @@ pub(super) async fn gather(
                     }
                 }
             }
+            Some(()) = writes.next_turn() => {}
             Some(key) = resting.next() => queues.go_on(key),
             count = runs.recv_many(&mut arrived, usize::MAX) => if count == 0 { return },
             () = &mut timer, if is_set => is_set = false,
@@ -101,7 +104,8 @@ pub(super) async fn gather(
             }
         }
         queues.take_ready(now, &mut ready);
-        groups.write(&mut ready, &unknown, now, |batch, outcome| {
+        writes.add(groups.take_writes(&mut ready, &unknown));
+        writes.submit(|batch, outcome| {
             let outcome = outcome.map(|outcome| (batch, outcome.unwrap_or(Outcome::Unknown)));
             in_flight.push(outcome.left_future());
         });

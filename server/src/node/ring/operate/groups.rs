@@ -1,7 +1,7 @@
 //! Reads and writes the short values of many keys with shared messages.
 //!
 //! The model's `ring/group.rs` decides each key. This module chooses the batches that take part,
-//! sends the requests, and ends the wait of reads.
+//! sends the requests of reads, and ends their wait. [`writes`](super::writes) sends the writes.
 
 use super::hedge::Hedge;
 use super::unknown_sizes::UnknownSizes;
@@ -15,13 +15,12 @@ use chainring_model::kv::{Key, Op, OpId, Outcome};
 use chainring_model::ring::group::{
     GroupRead, MAX_KEYS, MAX_VALUE_BYTES, ReadKeys, Verdict, Votes,
 };
-use chainring_model::ring::msg::Invoke;
 use stateright::actor::Id;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 /// Maximum number of groups in flight, which bounds the memory of their answers.
@@ -52,20 +51,15 @@ pub(super) struct KeyBatch {
     pub sent: Instant,
 }
 
-/// A node's groups of reads in flight, and the writes that wait for a group. The gateway keeps the
-/// groups of writes.
+/// A node's groups of reads in flight. The gateway keeps the groups of writes.
 pub(super) struct Groups {
-    node: Arc<Context<RingProtocol>>,
+    pub node: Arc<Context<RingProtocol>>,
     answers: mpsc::Receiver<(Id, Votes)>,
     /// The sequence number of the newest group.
     newest: u64,
     /// The groups by their sequence numbers.
     in_flight: BTreeMap<u64, Group>,
     hedge: Hedge,
-    /// The writes for which there are no free request slots yet, oldest first.
-    waiting: VecDeque<KeyBatch>,
-    /// When the last group of writes left, or the first of `waiting` began to wait.
-    progress: Instant,
 }
 
 struct Group {
@@ -84,15 +78,7 @@ impl Groups {
     pub fn new(node: Arc<Context<RingProtocol>>) -> Self {
         let (queue, answers) = mpsc::channel(ANSWERS);
         node.clients[0].on_votes(move |src, votes| _ = queue.try_send((src, votes)));
-        Groups {
-            node,
-            answers,
-            newest: 0,
-            in_flight: BTreeMap::new(),
-            hedge: Hedge::default(),
-            waiting: VecDeque::new(),
-            progress: Instant::now(),
-        }
+        Groups { node, answers, newest: 0, in_flight: BTreeMap::new(), hedge: Hedge::default() }
     }
 
     /// Tells whether the node sends groups. In a cold store all keys would wait for the disk.
@@ -106,71 +92,28 @@ impl Groups {
             && self.node.registry.sizes().of(&batch.key) == 0
     }
 
-    /// Takes those of `batches` that can be written in groups, and leaves the others there. Submits
-    /// as many as there are request slots for, and calls `begun` with each, and with where its
-    /// outcome arrives. Even a single write saves a sync.
-    pub fn write(
-        &mut self,
+    /// Takes those of `batches` that can be written in groups, and leaves the others there. Even a
+    /// single write saves a sync.
+    pub fn take_writes(
+        &self,
         batches: &mut Vec<KeyBatch>,
         unknown: &UnknownSizes,
-        now: Instant,
-        mut begun: impl FnMut(KeyBatch, oneshot::Receiver<Outcome>),
-    ) {
-        if self.waiting.is_empty() {
-            if batches.iter().all(|it| it.op.is_read()) {
-                return;
-            }
-            self.progress = now;
-        }
+    ) -> Vec<KeyBatch> {
         // A group would first wait for this node's replica.
-        let is_held = self.node.activity.holds_writes.load(Relaxed);
-        if !self.are_in_use() || is_held {
-            return batches.extend(self.waiting.drain(..));
+        let is_held = || self.node.activity.holds_writes.load(Relaxed);
+        let is_open = || self.node.clients[0].incarnation().is_some();
+        if batches.iter().all(|it| it.op.is_read()) || !self.are_in_use() || is_held() || !is_open()
+        {
+            return Vec::new();
         }
-        let mut waiting = std::mem::take(&mut self.waiting);
         let may_join =
             |it: &mut KeyBatch| !it.op.is_read() && self.is_small(it) && !unknown.includes(&it.key);
-        waiting.extend(batches.extract_if(.., may_join));
-        while let Some(outcomes) = self.submit(&waiting) {
-            self.progress = now;
-            waiting.drain(..outcomes.len()).zip(outcomes).for_each(|(it, end)| begun(it, end));
-        }
-        // Single operations are refused if those ahead of them time out, so no write waits twice.
-        if self.end_of_wait() <= now {
-            batches.extend(waiting.drain(..));
-        }
-        self.waiting = waiting;
-    }
-
-    /// Submits the first of `waiting` as one group, and returns where their outcomes arrive.
-    fn submit(&self, waiting: &VecDeque<KeyBatch>) -> Option<Vec<oneshot::Receiver<Outcome>>> {
-        let client = &self.node.clients[0];
-        let count = waiting.len().min(MAX_KEYS).min(client.free_slots());
-        if count == 0 {
-            return None;
-        }
-        let invoke = |(id, it): (&OpId, &KeyBatch)| Invoke {
-            id: *id,
-            key: it.key.clone(),
-            op: it.op.clone(),
-        };
-        let outcomes = client.invoke_group(count, |ids| {
-            Packet::Extension(Extension::InvokeKeys(ids.iter().zip(waiting).map(invoke).collect()))
-        })?;
-        if let Some(gateway) = self.node.gateway(0) {
-            gateway.update(|status| status.keys_written_in_groups += count as u64);
-        }
-        Some(outcomes)
-    }
-
-    /// Returns when the waiting writes go on alone, unless a request slot comes free before.
-    fn end_of_wait(&self) -> Instant {
-        self.progress + self.node.clients[0].deadline() / 8
+        batches.extract_if(.., may_join).collect()
     }
 
     /// Sends those of `batches` that can be read in groups, and leaves the others there. A single
-    /// read gains nothing from a group. A read's span comes from the gateway, which a group of reads
-    /// does not pass.
+    /// read gains nothing from a group. A read's span comes from the gateway, which a group of
+    /// reads does not pass.
     pub fn read(&mut self, batches: &mut Vec<KeyBatch>) {
         if batches.len() < 2 || !self.are_in_use() || self.node.members.tuning.has_spans() {
             return;
@@ -250,12 +193,11 @@ impl Groups {
         }
     }
 
-    /// Returns when a group asks further replicas, or when a group or a write stops waiting.
+    /// Returns when a group asks further replicas, or stops waiting.
     pub fn due(&self) -> Option<Instant> {
         self.in_flight
             .values()
             .map(|it| if it.spare.is_empty() { it.due } else { it.spare_due })
-            .chain(self.waiting.front().map(|_| self.end_of_wait()))
             .min()
     }
 
