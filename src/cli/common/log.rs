@@ -71,11 +71,14 @@ fn filter(asked: &str) -> Result<EnvFilter, String> {
 
 /// Switches the log of operations off, unless the filter asks for it.
 fn completed(asked: &str) -> String {
-    let asks_for_all = |part: &str| {
-        let level = part.strip_prefix("chainring=").unwrap_or(part);
-        part == "chainring" || level.parse::<LevelFilter>().is_ok_and(|it| it > LevelFilter::INFO)
+    let parts = || asked.rsplit(',').map(str::trim).filter(|part| !part.is_empty());
+    let of_ours = |part: &str| match part {
+        "chainring" => Some(LevelFilter::TRACE),
+        _ => part.strip_prefix("chainring=")?.parse().ok(),
     };
-    if asked.contains(OPERATIONS) || asked.split(',').map(str::trim).any(asks_for_all) {
+    // The more specific target counts.
+    let level = parts().find_map(of_ours).or_else(|| parts().find_map(|part| part.parse().ok()));
+    if asked.contains(OPERATIONS) || level > Some(LevelFilter::INFO) {
         return asked.to_string();
     }
     format!("{asked},{OPERATIONS}=off")
@@ -92,7 +95,7 @@ mod tests {
 
     #[test]
     fn operations_are_logged_only_by_name_or_at_a_verbose_level() {
-        for quiet in ["info", "3", "chainring=info", "warn,chainring::node=debug", "info,"] {
+        for quiet in ["info", "3", "debug,chainring=info", "warn,chainring::node=debug", "info,"] {
             assert!(completed(quiet).ends_with("operations=off"), "{quiet}");
         }
         for verbose in ["debug", "TRACE", "4", "warn, chainring=trace", "chainring", OPERATIONS] {

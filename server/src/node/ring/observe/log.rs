@@ -67,14 +67,15 @@ impl ObserverState {
             _ => None,
         });
         // Reads and promises change no content, so the state after the step serves as well.
-        for Single { received, sent } in Single::split(step.state, Some(msg), sent) {
+        let singles = Single::split(step.state, Some(msg), sent);
+        // A group of another epoch gets one answer for all its keys.
+        let mut all_answers = singles.iter().flat_map(|it| &it.sent).map(|(_, answer)| answer);
+        let of_epoch = all_answers.find(|it| matches!(it, Msg::Views(_)));
+        for Single { received, sent } in &singles {
             let mut answers = sent.iter().map(|(_, answer)| answer);
-            if let Some(msg) = &received {
-                self.answered(
-                    step.id.into(),
-                    msg,
-                    answers.rfind(|it| !matches!(it, Msg::Outbid(_))),
-                );
+            let answer = answers.rfind(|it| !matches!(it, Msg::Outbid(_))).or(of_epoch);
+            if let Some(msg) = received {
+                self.answered(step.id.into(), msg, answer);
             }
         }
     }
