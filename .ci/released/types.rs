@@ -9,7 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Matches an enum without a wildcard, and builds each variant from values of the given types.
 macro_rules! closed {
-    ($enum:ty { $($variant:ident $(($($part:ty),+))? $({$($field:ident: $of:ty),+})?),+ $(,)? }) => {{
+    ($enum:ty {
+        $($variant:ident $(($($part:ty),+))? $({$($field:ident: $of:ty),+})?),+ $(,)?
+    }) => {{
         type Enum = $enum;
         let _ = |value: Enum| match value {
             $(Enum::$variant { .. } => {})+

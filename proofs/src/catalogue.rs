@@ -27,6 +27,7 @@ use chainring_model::{Mechanism, Rule, Without};
 use stateright::Model;
 use std::collections::BTreeSet;
 use std::hash::Hash;
+use std::sync::LazyLock;
 
 pub use crate::checker::entry::{Effort, Steps};
 pub(crate) use lack::Lack;
@@ -142,7 +143,7 @@ impl Entry {
         };
         let loses_refusals = matches!(
             &self.subject,
-            Subject::Ring(it) if self.traffic(it) == Traffic::Single && it.may_outbid(Traffic::Single)
+            Subject::Ring(it) if !self.traffic(it).has_groups() && it.may_outbid(Traffic::Single)
         );
         let absent = [
             (!has_batches).then_some("batches"),
@@ -158,8 +159,9 @@ impl Entry {
         let has_groups = match self.name {
             name if custom::is_custom(name) => setup.is_shipped() || custom::has_groups(name),
             // The other run of a seed has groups, but no model of its own.
-            name if name.starts_with("walk-ring-") => false,
-            name => ring::models::has_groups(name),
+            name if name.starts_with("walk-") => name.starts_with("walk-ring,"),
+            // A library user's own entry stays as small as `Setup::check` makes it.
+            name => is_built_in(name) && ring::models::has_groups(name),
         };
         if has_groups { Traffic::Grouped } else { Traffic::Single }
     }
@@ -377,6 +379,12 @@ pub fn find(name: &str) -> Option<Entry> {
         return Some(of_walk(name, drawn(protocol, seed.parse().ok()?)?));
     }
     all().into_iter().chain(endings()).find(|entry| entry.name == name)
+}
+
+fn is_built_in(name: &str) -> bool {
+    static NAMES: LazyLock<BTreeSet<&str>> =
+        LazyLock::new(|| all().into_iter().chain(endings()).map(|entry| entry.name).collect());
+    NAMES.contains(name)
 }
 
 fn of_walk(name: &str, subject: Subject) -> Entry {

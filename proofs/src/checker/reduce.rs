@@ -150,11 +150,11 @@
 //! that is left out is linearizable if the one that is visited is.
 //!
 //! In a model with groups, a refusal can raise a gateway's ballot counter after its attempt has
-//! ended. If that may happen, no `Prepare` or `Accept` of the current epoch is spent. Nor is a
-//! `Scan`, which makes a replica save its promises.
+//! ended. If that may happen, no `Prepare` or `Accept` of the current epoch is spent. With groups a
+//! `Scan` is never spent, because it makes a replica save its promises.
 //!
 //! This argument leaves out key listings, which are checked only for keys on which an operation has
-//! begun. No model of a ring with listings has crashes, deadlines or new views.
+//! begun. No model of a ring with listings has deadlines, new views or crashes of a gateway.
 //!
 //! *Not visited:* states that differ in such messages only, or in that such an operation has begun.
 //! *Tests:* `what_was_dropped_would_lead_to_nothing`,
@@ -188,8 +188,8 @@
 //! A resend timer fires only for a read whose quorum disagrees: any other request is in flight.
 //!
 //! A write in a group differs in its first attempt, which asks the gateway's own replica before the
-//! others. That replica's promise is not postponed, since it causes further requests, and the resend
-//! timer fires. *Test:* `the_reductions_reach_the_same_states_with_groups`
+//! others. That replica's promise is not postponed, since it causes further requests, and the
+//! resend timer fires. *Test:* `the_reductions_reach_the_same_states_with_groups`
 //! (`proofs/src/ring/reductions/tests.rs`).
 //!
 //! This also applies to a node that counts the replicas holding a tombstone, and to a joining
@@ -200,15 +200,18 @@
 //! would show it, and then each reply is a step of its own.)
 //!
 //! *Not visited:* states in which some answers of a quorum are counted, with other steps in
-//! between, such as a new view, a refusal or a deadline. *Test:*
-//! `whatever_is_left_out_the_same_is_reached` (`ring.rs`).
+//! between, such as a new view, a refusal or a deadline. One of those steps is visible to others:
+//! if the own replica reports a delay after a resend was answered, the gateway's next `PrepareKeys`
+//! names the ballot of that answer as known. *Test:* `whatever_is_left_out_the_same_is_reached`
+//! (`ring.rs`).
 //!
 //! # Refused operations
 //!
 //! Between a refusal and the next attempt, a ring's gateway does nothing that it could not do
 //! before the refusal. So the refusal is postponed until just before the next attempt or a new view
 //! ([`Checked::persistent_set`]). This is off if the gateway uses several request slots: they share
-//! a ballot counter, so the order of their attempts matters.
+//! a ballot counter, so the order of their attempts matters. In a model with groups, further
+//! refusals may arrive before that attempt, since they can raise its ballot.
 //!
 //! *Not visited:* other steps between refusal and attempt. *Test:*
 //! `whatever_is_left_out_the_same_is_reached` (`ring.rs`).

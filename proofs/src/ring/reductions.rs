@@ -199,10 +199,11 @@ impl<A: AnyActor> Reductions<A> {
         match (who, action) {
             (Some((id, Activity::Waits(lane))), action) => match action {
                 ActorModelAction::Timeout(of, timer) => *of == id && *timer == Timer::Backoff(lane),
-                ActorModelAction::Deliver { dst, msg, .. } => {
-                    *dst == id
-                        && matches!(A::single(msg), Some(Msg::Views(coordinator::Msg::Install(_))))
-                }
+                ActorModelAction::Deliver { dst, msg, .. } if *dst == id => match A::single(msg) {
+                    Some(Msg::Views(coordinator::Msg::Install(_))) => true,
+                    Some(Msg::Refuse(_)) => self.settings.late_refusals,
+                    _ => false,
+                },
                 _ => false,
             },
             (Some((id, Activity::Counts)), ActorModelAction::Deliver { src, dst, msg }) => {

@@ -11,7 +11,7 @@ const WITHOUT_GROUPS: &str = include_str!("without_groups.txt");
 
 const COUNT: Op = Op::Increment(1);
 
-/// Returns whether the model of this name has groups.
+/// Returns whether the built-in model of this name has groups.
 pub(crate) fn has_groups(name: &str) -> bool {
     WITHOUT_GROUPS.lines().all(|off| off != name)
 }
@@ -251,6 +251,14 @@ mod tests {
             };
             assert!(catalogue::all().iter().any(meets), "{feature:?}");
         }
+    }
+
+    #[test]
+    fn a_users_own_entry_has_no_groups() {
+        let setup = client([COUNT]);
+        let traffic = |name| Entry::new(name, "", Subject::Ring(setup.clone())).traffic(&setup);
+        assert!(traffic("ring-group-twice").has_groups());
+        assert!(!traffic("mine").has_groups());
     }
 
     /// A replica's first promise waits for its disk, so only a later one takes the usual path.
