@@ -14,6 +14,7 @@ use futures_util::future::{BoxFuture, FutureExt};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::task::unconstrained;
 
 /// The most writes that wait together. The slots that they have gathered are idle until they have
 /// all, and hold up the operations behind them.
@@ -46,7 +47,8 @@ impl Writes {
             let writes = Vec::from_iter(rest.by_ref().take(WAITING_TOGETHER));
             let client = client.clone();
             self.waiting.push(Box::pin(async move {
-                let slots = client.wait_for_slots(writes.len() as u32).await;
+                // Out of budget, tokio would keep writes waiting that have their slots.
+                let slots = unconstrained(client.wait_for_slots(writes.len() as u32)).await;
                 (writes, slots)
             }));
         }
