@@ -4,14 +4,17 @@ use crate::checker::graph::Graph;
 use crate::checker::intern::fingerprint;
 use crate::checker::reduce::Pruning;
 use crate::checker::run::{Options, run};
+use crate::history::History;
 use crate::ring::actor::{Actor, Model};
 use crate::ring::traffic::Traffic;
-use crate::ring::world::access::{StateOf, pending};
+use crate::ring::world::SystemAccess;
+use crate::ring::world::access::{StateOf, SystemOf, pending};
 use crate::ring::{Client, CrashTargets, InitialRegister, Setup};
+use crate::simulate::dice::Dice;
 use chainring_model::Without;
 use chainring_model::kv::Op;
 use chainring_model::ring::Phase;
-use stateright::Property;
+use stateright::{Model as _, Property};
 use std::collections::BTreeSet;
 
 const COUNT: Op = Op::Increment(1);
@@ -41,37 +44,79 @@ fn is_in_between(state: &StateOf<Actor>) -> bool {
     })
 }
 
-/// Returns the states of actors, disks and histories, up to the order of symmetric nodes.
-fn reachable(setup: &Setup, pruning: Pruning) -> BTreeSet<Option<u64>> {
+/// Returns the states of actors, disks and histories, up to the order of symmetric nodes. Each state
+/// counts once for every history that `histories` derives from it.
+fn reachable(
+    setup: &Setup,
+    pruning: Pruning,
+    histories: fn(&SystemOf<Actor>) -> Vec<History>,
+) -> BTreeSet<Option<u64>> {
     let traffic = Traffic::Grouped;
     let model = setup.node_model(traffic, Without(None), pruning);
-    let digest = |state: &StateOf<Actor>| {
-        let images = setup.images_of(model.actors(), traffic, &state.system).into_iter();
-        images.map(|it| fingerprint((it.actor_states, it.history, it.actor_storages))).min()
-    };
-    Graph::of(&model).states().filter(|state| !is_in_between(state)).map(digest).collect()
+    let mut digests = BTreeSet::new();
+    for state in Graph::of(&model).states().filter(|state| !is_in_between(state)) {
+        let images = setup.images_of(model.actors(), traffic, &state.system);
+        digests.extend(histories(&state.system).iter().map(|history| {
+            images
+                .iter()
+                .map(|it| fingerprint((&it.actor_states, history, &it.actor_storages)))
+                .min()
+        }));
+    }
+    digests
 }
 
+/// A request that only a view answers is spent, so its operation begins later: see *Spent messages*
+/// in `checker/reduce.rs`.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_reductions_reach_the_same_states_with_groups() {
+    let own = |system: &SystemOf<Actor>| vec![system.history().clone()];
+    let begun = |system: &SystemOf<Actor>| {
+        pending(system).filter_map(|(id, _)| system.history.begin(id)).collect()
+    };
     for setup in small() {
-        let reduced = reachable(&setup, Pruning::On);
-        assert!(reduced.len() > 5, "{setup}");
-        assert!(reduced == reachable(&setup, Pruning::Steps), "{setup}");
+        let [reduced, all] = [Pruning::On, Pruning::Steps].map(|it| reachable(&setup, it, own));
+        assert!(reduced.len() > 5 && reduced.is_subset(&all), "{setup}");
+        let missing = &all - &reduced;
+        assert!(missing.is_empty() || !setup.plan.is_empty(), "{setup}");
+        assert!(missing.is_subset(&reachable(&setup, Pruning::On, begun)), "{setup}");
     }
+}
+
+/// An audit keeps every message, so only the smallest systems can be searched whole.
+#[test]
+fn a_dropped_message_never_has_an_effect_at_one_node_with_groups() {
+    let writer = Setup::new([Client::new(0, [COUNT])]).attempts(2).in_batches();
+    let setup = Setup { nodes: 1, ring: vec![0], ..writer }.crashes(1, CrashTargets::Nodes);
+    let model = || {
+        let model = setup.node_model(Traffic::Grouped, Without(None), Pruning::Audit);
+        model.property(Property::always("audit", Model::audit))
+    };
+    let report = run(model, &Options::default());
+    assert!(report.exhaustive && report.stands(), "{report}");
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
-fn a_dropped_message_never_has_an_effect_with_groups() {
-    for setup in small().into_iter().skip(1) {
-        let model = || {
-            let model = setup.node_model(Traffic::Grouped, Without(None), Pruning::Audit);
-            model.property(Property::always("audit", Model::audit))
-        };
-        let report = run(model, &Options::default());
-        assert!(report.exhaustive && report.stands(), "{setup}: {report}");
+fn a_dropped_message_has_no_effect_in_random_runs_with_groups() {
+    for setup in small() {
+        let model = setup.node_model(Traffic::Grouped, Without(None), Pruning::Audit);
+        let mut dropped = 0;
+        for seed in 0..100 {
+            let mut dice = Dice::new(seed);
+            let mut next = model.init_states();
+            for _ in 0..100 {
+                if next.is_empty() {
+                    break;
+                }
+                let state = dice.pick(&next);
+                assert!(model.audit(&state), "{setup}, seed {seed}");
+                dropped += state.retired.len() + state.spent.len();
+                next = model.next_states(&state);
+            }
+        }
+        assert!(dropped > 0, "{setup}");
     }
 }
 
