@@ -87,8 +87,12 @@ fn status_shows_the_zones_and_a_capital_letter_makes_no_new_one() {
     let cluster = Cluster::made(&["--nodes", "3", "--zones", "2"]);
     cluster.until_newest_level();
     assert!(cluster.words().contains("zones: zone-1 has nodes 1"), "{}", cluster.words());
-    let refused = cluster.operate("move 3 --zone Zone-1").unwrap_err();
+    let refused = cluster.operate("move 2 --zone Zone-1").unwrap_err();
     assert!(refused.contains("differs from the zone zone-1 only in case"), "{refused}");
+    for node in [1, 3] {
+        let respelled = cluster.operate(&format!("move {node} --zone Zone-1")).unwrap();
+        assert!(respelled.contains(&format!("node {node} is in zone Zone-1")), "{respelled}");
+    }
 }
 
 #[test]
