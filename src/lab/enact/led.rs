@@ -17,7 +17,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::{Duration, Instant};
 
 /// How long a step may take to become possible: a message may be on its way.
@@ -46,7 +46,7 @@ pub fn leader(node: u32, cluster: &Cluster, socket: &Path) -> Result<Leader, Str
     let names = names(cluster);
     let doors: Vec<_> = cluster.nodes.iter().flat_map(|node| node.doors()).collect();
     Ok(Leader(Arc::new(move || {
-        let (tell, commands) = channel();
+        let (tell, commands) = sync_channel(16);
         let heard = stream.try_clone();
         std::thread::spawn(move || {
             let lines = heard.map(|heard| BufReader::new(heard).lines());
