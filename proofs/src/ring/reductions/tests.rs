@@ -44,8 +44,8 @@ fn is_in_between(state: &StateOf<Actor>) -> bool {
     })
 }
 
-/// Returns the states of actors, disks and histories, up to the order of symmetric nodes. Each state
-/// counts once for every history that `histories` derives from it.
+/// Returns the states of actors, disks and histories, up to the order of symmetric nodes. Each
+/// state counts once for every history that `histories` derives from it.
 fn reachable(
     setup: &Setup,
     pruning: Pruning,
