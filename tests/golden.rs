@@ -623,7 +623,31 @@ fn extensions(lines: &mut Lines) {
         AcceptedKeys: Of::AcceptedKeys(vec![ring::msg::Accepted { id, ballot }]);
         Synced: Of::Synced;
         Stopping: Of::Stopping;
-        CompareNow: Of::CompareNow;
+    }
+}
+
+#[test]
+fn a_rings_actors_have_the_bytes_of_the_released_messages() {
+    let mut count = 0;
+    for line in include_str!("golden/bytes.txt").lines() {
+        let Some((name, hex)) = line.split_once(' ') else { continue };
+        if !name.starts_with("ring::Msg::") && !name.starts_with("Extension::") {
+            continue;
+        }
+        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+        let bytes = Vec::from_iter((0..hex.len()).step_by(2).map(byte));
+        let released: Packet<ring::Msg> = codec::decode(&bytes).unwrap();
+        let msg = codec::decode::<ring::Message>(&bytes).ok();
+        assert_eq!(msg, released.try_into().ok(), "{name}");
+        if let Some(msg) = msg {
+            assert_eq!(codec::encode(&msg).unwrap(), bytes, "{name}");
+            count += 1;
+        }
+    }
+    assert!(count >= 34, "only {count} samples");
+    let rewrite = ring::Message::Rewrite(ring::msg::Behind { epoch: 1, key: key() });
+    for msg in [ring::Message::CompareNow, ring::Message::Level(3), rewrite, ring::Message::Wake] {
+        assert_eq!(codec::decode::<ring::Message>(&codec::encode(&msg).unwrap()).unwrap(), msg);
     }
 }
 
@@ -631,5 +655,6 @@ fn extensions(lines: &mut Lines) {
 fn an_unknown_or_truncated_packet_is_refused() {
     for bytes in [&[FIRST_BYTE][..], &[FIRST_BYTE, 250], &[FIRST_BYTE, 1, 7], &[199, 0], &[]] {
         assert!(codec::decode::<Packet<chain::Msg>>(bytes).is_err(), "{bytes:?}");
+        assert!(codec::decode::<ring::Message>(bytes).is_err(), "{bytes:?}");
     }
 }

@@ -263,6 +263,55 @@ fn commands_know_no_protocol_socket_or_clock() {
     }
 }
 
+/// The items that `model/src/compat/` defines.
+const ADAPTERS: [&str; 13] = [
+    "Grouping",
+    "GroupingNode",
+    "GroupingState",
+    "NodeState",
+    "RingActor",
+    "RingNode",
+    "RingShaping",
+    "RingState",
+    "chainring_model::grouping",
+    "chainring_model::ring::GatewayState",
+    "chainring_model::ring::Msg",
+    "chainring_model::ring::encoding::Message",
+    "chainring_model::ring::promises",
+];
+
+/// Returns code without its `pub use` items, which keep the adapters at their released paths.
+fn without_exports(tokens: TokenStream) -> TokenStream {
+    let tokens = Vec::from_iter(tokens);
+    let is_export = |item: &&[TokenTree]| {
+        item.windows(2).any(|pair| pair[0].to_string() == "pub" && pair[1].to_string() == "use")
+    };
+    let items = tokens.split_inclusive(|token| token.to_string() == ";");
+    items.filter(|item| !is_export(item)).flatten().cloned().collect()
+}
+
+#[test]
+fn no_node_and_no_built_in_model_uses_an_adapter() {
+    let mut users = BTreeSet::new();
+    for folder in ["model/src", "proofs/src", "server/src", "src"] {
+        for file in files(&root().join(folder)).iter().filter(|it| !it.ends_with("tests.rs")) {
+            let tokens = without_exports(without_tests(tokens(file)));
+            let mut paths = Vec::new();
+            collect_paths(tokens.clone(), &["chainring_model"], &mut paths);
+            paths.extend(names(tokens));
+            let is_adapter = |path: &String| {
+                ADAPTERS.iter().any(|it| path == it || path.starts_with(&format!("{it}::")))
+            };
+            if paths.iter().any(is_adapter) {
+                users.insert(file.strip_prefix(root()).unwrap().display().to_string());
+            }
+        }
+    }
+    assert!(users.contains("server/src/node/trace/compat.rs"), "the test finds no use at all");
+    users.retain(|file| !file.contains("/compat"));
+    assert!(users.is_empty(), "use `ring::Actor` and its types in {users:?}");
+}
+
 /// A macro of `tracing` would take `chainring_server` as its target, which users' filters miss.
 #[test]
 fn the_server_logs_through_its_own_macros() {
@@ -373,10 +422,10 @@ fn commands_share_only_what_is_common_the_status_and_the_coordinators() {
 fn no_two_modules_know_each_other() {
     let mut found = Vec::new();
     for (folder, without) in [
-        ("model/src", &[][..]),
+        // `compat` only has earlier names and adapters of what the others define.
+        ("model/src", &["compat"][..]),
         ("model/store/src", &[]),
         ("commands/src", &["testing"]),
-        // `compat` only has earlier names of what the others define.
         ("proofs/src", &["compat"]),
         ("runtime/src", &["compat"]),
         ("server/src", &["compat"]),

@@ -29,7 +29,7 @@ mod sender;
 
 pub use sender::{Observation, Sender};
 
-use crate::chain::{ChainState, Msg, ReplicaState, Report, Timer, View};
+use crate::chain::{ChainState, ReplicaState, Timer, View};
 use crate::coordinator::{self, View as _};
 use crate::extension::Extension;
 use crate::ring;
@@ -96,7 +96,7 @@ pub enum Rule {
     PeerHeard,
     /// A member that hears no peer stops its heartbeats.
     DeafIsSilent,
-    /// A sole coordinator gets no heartbeats of a member that it removes for a cut link.
+    /// A sole coordinator grants no lease to a member that it removes for a cut link.
     ReportedIsIgnored,
 }
 
@@ -233,22 +233,6 @@ impl Policy {
         until
     }
 
-    /// Returns whether to drop a message before an actor in this state gets it. A member behind a
-    /// cut link keeps sending heartbeats, and only coordinators other than the proposer stop
-    /// granting them. So a sole coordinator would wait for its own grants for ever.
-    pub fn ignores<S>(&self, state: &ChainState<S>, src: Id, msg: &Msg) -> bool {
-        let (ChainState::Coordinator(state), Msg::Views(coordinator::Msg::Heartbeat(_))) =
-            (state, msg)
-        else {
-            return false;
-        };
-        let proposed = state.proposal.as_ref().and_then(|proposal| proposal.view.as_ref());
-        state.decided.coordinators.len() == 1
-            && proposed.is_some_and(|view| !view.chain.contains(&src))
-            && state.reports.values().any(|report| matches!(report, Report::Silent { .. }))
-            && self.keeps(Rule::ReportedIsIgnored)
-    }
-
     /// Works like [`Self::postpone_in_chain`] for a ring. Only its deadlines are postponed: a busy
     /// node's failure detector keeps running, and resends already wait longer for large values.
     pub fn postpone_in_ring(
@@ -299,7 +283,7 @@ impl Policy {
         if self.keeps(Rule::ReceiverBound) { until.min(limit) } else { until }
     }
 
-    fn keeps(&self, rule: Rule) -> bool {
+    pub(crate) fn keeps(&self, rule: Rule) -> bool {
         self.without != Some(rule)
     }
 }

@@ -57,6 +57,8 @@
 //!   view can be decided. This is needed only for liveness, so it is not saved, and ends when no
 //!   proposer asks again. It applies to *each* proposed view: if only the newest counted, no grant
 //!   would end while two proposers each remove a member that the other still hears;
+//! - a sole coordinator is never asked, so it withholds its grants when it proposes to remove a
+//!   member that it still hears, such as one behind a cut link;
 //! - a coordinator that starts assumes that it granted every member a lease at that moment;
 //! - a coordinator that is behind grants nothing to a member that knows a newer view. While
 //!   catching up it may install a view without that member, and would then forget the grant.
@@ -166,7 +168,7 @@ mod changes;
 mod consensus;
 mod leases;
 pub mod msg;
-mod mutants;
+pub(crate) mod mutants;
 mod obsolete;
 mod suspicion;
 mod timeouts;
@@ -205,6 +207,9 @@ pub struct Coordinator<V, S, M = Intact> {
     beside: Option<Id>,
     is_reconfigurable: bool,
     zones: Zones,
+    /// Whether a sole coordinator stops its grants to a member that it proposes to remove. Only a
+    /// mutant does not.
+    withholds_alone: bool,
     mechanisms: M,
     rules: Rules,
     types: PhantomData<(V, S)>,
@@ -312,6 +317,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             beside: None,
             is_reconfigurable: false,
             zones: Zones::new(),
+            withholds_alone: true,
             mechanisms,
             rules: Rules::default(),
             types: PhantomData,

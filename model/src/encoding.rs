@@ -3,7 +3,7 @@
 //!
 //! The released enums cannot grow, so earlier releases gave some of their values a second meaning.
 //! Those values are on disks and on the wire, and only the `encoding` modules know them. Add no
-//! more: a new message is an [`Extension`](crate::extension::Extension).
+//! more: a new message gets a variant and a number of its own, as in `ring/wire.rs`.
 
 use std::fmt::{Debug, Formatter};
 

@@ -1,16 +1,14 @@
-//! Messages that were added after the released `Msg` enums were frozen.
+//! The messages between nodes' own tasks, such as the audit's and the busy message.
 //!
-//! An [`Extension`] is such a message, and new variants are appended to that enum. A [`Packet`] is
-//! a released message or an extension, and is the `Msg` of an actor that handles both. Inside a
-//! packet a released message keeps its bytes, its hash and its printed form. So an actor that
-//! switches to packets still understands older nodes and recorded traces.
+//! An [`Extension`] is such a message. A [`Packet`] is an extension, or a message of the actor whose
+//! address it shares. That message keeps its bytes, its hash and its printed form inside a packet.
 //!
 //! An older node cannot decode an extension. Each therefore has a feature level, and is sent only
 //! once the cluster uses that level. A receiver handles it at any level, because another node may
 //! learn of the new level first.
 //!
-//! This module is not part of the released API. Match on `Extension` without a wildcard, so that
-//! the compiler finds each place that must handle a new message.
+//! The variants from `ReadKeys` on are those of a ring's [`Message`](crate::ring::Message). They are
+//! here only because 0.1.10 has them, and the enum cannot grow.
 
 use crate::chain;
 use crate::ring::group::{KeyPrepare, PromiseKeys, ReadKeys, Votes};
@@ -23,7 +21,7 @@ use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
 
 /// The first byte of every encoded extension. Other messages begin with their variant index.
-pub const FIRST_BYTE: u8 = 200;
+pub const FIRST_BYTE: u8 = crate::wire::PREFIX;
 
 /// A message added after the `Msg` enums were frozen. Its second encoded byte is its variant index.
 #[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
@@ -65,8 +63,6 @@ pub enum Extension {
     Synced,
     /// A node tells its ring's replica that it is about to stop.
     Stopping,
-    /// A node tells its ring's replica to compare its next slice of keys without the usual pause.
-    CompareNow,
 }
 
 /// The facts that a node needs to send or accept an extension.
@@ -82,7 +78,7 @@ pub struct Listed {
 }
 
 /// All extensions, in the order of their variants.
-pub const LIST: [Listed; 15] = [
+pub const LIST: [Listed; 14] = [
     Listed { number: 0, level: 1, max_bytes: 4096 }, // AuditQuestion
     Listed { number: 1, level: 1, max_bytes: 4096 }, // AuditAnswer
     Listed { number: 2, level: 2, max_bytes: 2 },    // Busy
@@ -97,7 +93,6 @@ pub const LIST: [Listed; 15] = [
     Listed { number: 11, level: 3, max_bytes: 32 << 10 }, // AcceptedKeys
     Listed { number: 12, level: 3, max_bytes: 2 },   // Synced
     Listed { number: 13, level: 3, max_bytes: 2 },   // Stopping
-    Listed { number: 14, level: 3, max_bytes: 2 },   // CompareNow
 ];
 
 impl Extension {
@@ -118,7 +113,6 @@ impl Extension {
             Extension::AcceptedKeys(_) => 11,
             Extension::Synced => 12,
             Extension::Stopping => 13,
-            Extension::CompareNow => 14,
         }]
     }
 

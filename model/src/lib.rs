@@ -15,6 +15,7 @@ pub mod busy;
 pub mod chain;
 #[doc(hidden)]
 pub mod clocks;
+mod compat;
 pub mod coordinator;
 #[doc(hidden)]
 pub mod encoding;
@@ -24,7 +25,7 @@ pub mod extension;
 pub mod fatal;
 pub mod front;
 #[doc(hidden)]
-pub mod grouping;
+pub mod internal;
 pub mod kv;
 #[doc(hidden)]
 pub mod leave;
@@ -43,9 +44,12 @@ pub mod shaping;
 pub mod shipped;
 #[doc(hidden)]
 pub mod sources;
+mod wire;
 pub mod witness;
 
 pub use chainring_store as store;
+#[doc(hidden)]
+pub use compat::ring::grouping;
 pub use mechanism::{Intact, Mechanism, Mechanisms, Rule, Without};
 
 #[cfg(test)]

@@ -135,7 +135,7 @@ pub(crate) use {nested_store, with_part};
 mod tests {
     use super::*;
     use crate::membership::{self, Member};
-    use crate::ring::{Key, Msg, RingActor, Row, Timer};
+    use crate::ring::{Actor, Key, Message, Row, Timer};
     use crate::store::MapStore;
 
     type Ours = MapStore<Key, Row>;
@@ -143,9 +143,9 @@ mod tests {
     #[test]
     fn a_timer_that_the_inner_actor_cancels_is_cancelled() {
         let mut inner = Out::<Member<Nested<Ours>>>::new();
-        let mut outer = Out::<RingActor<Ours>>::new();
+        let mut outer = Out::<Actor<Ours>>::new();
         inner.cancel_timer(membership::Timer::Wait);
-        lift(inner, &mut outer, Msg::Members, Timer::Members, |Nested(store)| store);
+        lift(inner, &mut outer, Message::Members, Timer::Members, |Nested(store)| store);
         assert!(matches!(
             outer[..],
             [Command::CancelTimer(Timer::Members(membership::Timer::Wait))]

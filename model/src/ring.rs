@@ -8,27 +8,36 @@
 //! whose value changes from ballot to ballot. There is no log and no leader. The *proposer* of an
 //! operation is the gateway that received it, and the nodes are the *acceptors*.
 //!
+//! [`Actor`] is what nodes and models run. [`RingActor`] adapts it to the types of earlier releases.
+//!
 //! # Messages
 //!
 //! | message | from → to | purpose | source |
 //! |---|---|---|---|
-//! | [`Opened`](Msg::Opened) | gateway → client | a gateway has started; requests that were in flight have an unknown outcome | |
-//! | [`Invoke`](Msg::Invoke) / [`Return`](Msg::Return) | client ↔ gateway | one operation and its outcome | |
-//! | [`Read`](Msg::Read) / [`Vote`](Msg::Vote) | gateway ↔ node | what a register has accepted, and whether that is a vote | |
-//! | [`Prepare`](Msg::Prepare) / [`Promise`](Msg::Promise) | gateway ↔ node | no lower ballot from now on; what was accepted last | 1802.07000 §2.2 |
-//! | [`Accept`](Msg::Accept) / [`Accepted`](Msg::Accepted) | gateway ↔ node | the register's next content; with a *rider*, the promise of the next ballot | 1802.07000 §2.2 |
-//! | [`Refuse`](Msg::Refuse) | node → gateway | a higher ballot was promised | 1802.07000 §2.2 |
-//! | [`Outbid`](Msg::Outbid) | node → gateway | another gateway has superseded its piggybacked prepare; only a hint | |
-//! | [`Sweep`](Msg::Sweep) / [`Held`](Msg::Held) | node ↔ node | a tombstone, on its way to being purged | |
-//! | [`Fetch`](Msg::Fetch) / [`Rows`](Msg::Rows) | newcomer ↔ old replica | registers of a span of the ring | |
-//! | [`Compare`](Msg::Compare) / [`Compared`](Msg::Compared) | node ↔ node | whether both have the same registers in a slice of the ring | |
-//! | [`Want`](Msg::Want) / [`Copies`](Msg::Copies) | node ↔ node | registers that one of two replicas has missed | |
-//! | [`Behind`](Msg::Behind) | gateway → node | a read shows that the node has missed a write | |
-//! | [`Rewrite`](Msg::Behind) | node → client | a key has to be written again; `ring/encoding.rs` translates it | |
-//! | [`Scan`](Msg::Scan) / [`Scanned`](Msg::Scanned) | client ↔ node | a page of the node's keys; not linearizable | |
-//! | [`Belong`](Msg::Belong) | operator → node | join or leave the ring | |
-//! | [`Members`](Msg::Members) | member ↔ member | failure detection: see the table of [`membership`] | |
-//! | [`Views`](Msg::Views) | node, gateway ↔ coordinator, and each other | views, and reports of finished fetches, joins and leaves: see [`coordinator`]; nodes and gateways answer [`Ask`](crate::coordinator::Msg::Ask), too | |
+//! | [`Opened`](Message::Opened) | gateway → client | a gateway has started; requests that were in flight have an unknown outcome | |
+//! | [`Invoke`](Message::Invoke) / [`Return`](Message::Return) | client ↔ gateway | one operation and its outcome | |
+//! | [`Read`](Message::Read) / [`Vote`](Message::Vote) | gateway ↔ node | what a register has accepted, and whether that is a vote | |
+//! | [`Prepare`](Message::Prepare) / [`Promise`](Message::Promise) | gateway ↔ node | no lower ballot from now on; what was accepted last | 1802.07000 §2.2 |
+//! | [`Accept`](Message::Accept) / [`Accepted`](Message::Accepted) | gateway ↔ node | the register's next content; with a *rider*, the promise of the next ballot | 1802.07000 §2.2 |
+//! | [`Refuse`](Message::Refuse) | node → gateway | a higher ballot was promised | 1802.07000 §2.2 |
+//! | [`Outbid`](Message::Outbid) | node → gateway | another gateway has superseded its piggybacked prepare; only a hint | |
+//! | [`Sweep`](Message::Sweep) / [`Held`](Message::Held) | node ↔ node | a tombstone, on its way to being purged | |
+//! | [`Fetch`](Message::Fetch) / [`Rows`](Message::Rows) | newcomer ↔ old replica | registers of a span of the ring | |
+//! | [`Compare`](Message::Compare) / [`Compared`](Message::Compared) | node ↔ node | whether both have the same registers in a slice of the ring | |
+//! | [`Want`](Message::Want) / [`Copies`](Message::Copies) | node ↔ node | registers that one of two replicas has missed | |
+//! | [`Behind`](Message::Behind) | gateway → node | a read shows that the node has missed a write | |
+//! | [`Rewrite`](Message::Rewrite) | node → client | a key has to be written again | |
+//! | [`ReadKeys`](Message::ReadKeys) / [`Votes`](Message::Votes) | client ↔ node | a `Read` and its `Vote`, for each key of a group | |
+//! | [`InvokeKeys`](Message::InvokeKeys) | client → gateway | an `Invoke` for each key of a group | |
+//! | [`PrepareKeys`](Message::PrepareKeys) / [`PromiseKeys`](Message::PromiseKeys) | gateway ↔ node | a `Prepare` and its `Promise`, for each key | |
+//! | [`AcceptKeys`](Message::AcceptKeys) / [`AcceptedKeys`](Message::AcceptedKeys) | gateway ↔ node | an `Accept` and its `Accepted`, for each key | |
+//! | [`Synced`](Message::Synced) | node → itself | its disk has all earlier saves | |
+//! | [`Level`](Message::Level) | process → its node and gateway | the feature level that it has stored | |
+//! | [`Stopping`](Message::Stopping), [`CompareNow`](Message::CompareNow), [`Wake`](Message::Wake) | process → its node | save all promises; compare at once; take a step | |
+//! | [`Scan`](Message::Scan) / [`Scanned`](Message::Scanned) | client ↔ node | a page of the node's keys; not linearizable | |
+//! | [`Belong`](Message::Belong) | operator → node | join or leave the ring | |
+//! | [`Members`](Message::Members) | member ↔ member | failure detection: see the table of [`membership`] | |
+//! | [`Views`](Message::Views) | node, gateway ↔ coordinator, and each other | views, and reports of finished fetches, joins and leaves: see [`coordinator`]; nodes and gateways answer [`Ask`](crate::coordinator::Msg::Ask), too | |
 //!
 //! Messages may be lost, duplicated and reordered. Every message between gateways and nodes carries
 //! its sender's epoch (a ballot begins with it), and is served in that same epoch only.
@@ -116,7 +125,7 @@
 //! duplicate of an older write is accepted, and the version floor to K beyond the tombstone's
 //! version, so that a late retry of an operation that was in its `recent` comes out as unknown
 //! rather than being applied again. (A gateway whose attempts all came after the purge sees the
-//! floor as its base, and is not affected.)
+//! floor as its base, and is not affected.) The replicas' floors differ: see `gateway/absent.rs`.
 //!
 //! # Repairs
 //!
@@ -152,32 +161,39 @@ mod actor;
 pub(crate) mod bounds;
 #[doc(hidden)]
 pub mod encoding;
-mod gateway;
+pub(crate) mod gateway;
 #[doc(hidden)]
 pub mod group;
+pub(crate) mod limits;
 pub mod listing;
 mod machine;
+mod message;
 pub mod msg;
 mod node;
-mod obsolete;
+pub(crate) mod obsolete;
 mod oracle;
+mod packing;
 pub mod place;
-#[doc(hidden)]
-pub mod promises;
 mod register;
 mod rows;
 mod script;
+pub(crate) mod singles;
 mod timeouts;
 pub mod view;
+pub(crate) mod wire;
 
+#[doc(hidden)]
+pub use crate::compat::ring::promises;
+pub use crate::compat::ring::{GatewayState, Msg, NodeState, RingActor, RingState};
 pub use crate::nested::Nested;
-pub use actor::{RingActor, RingState};
-pub use gateway::{Gateway, GatewayState, Pending, Phase, PiggybackedPrepare, RequestSlot};
+pub use actor::{Actor, ActorState};
+pub use gateway::{Gateway, Pending, Phase, PiggybackedPrepare, ProposerState, RequestSlot};
 pub use machine::{Executed, Machine};
-pub use msg::{Copied, Digest, Listed, Msg, Slice};
+pub use message::Message;
+pub use msg::{Copied, Digest, Listed, Slice};
 #[doc(hidden)]
 pub use node::memory::{Memory, Rule as MemoryRule};
-pub use node::{Node, NodeState, RepairCursor, SPANS};
+pub use node::{AcceptorState, Node, RepairCursor, SPANS};
 pub use oracle::{Oracle, OracleState};
 pub use place::{Ring, Span};
 pub use register::{Ballot, Content, Floors, RECENT, Register};

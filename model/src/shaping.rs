@@ -8,14 +8,15 @@
 mod backoff;
 mod chain;
 mod early;
-mod link;
+pub(crate) mod link;
 mod pages;
-mod ring;
+mod patience;
+pub(crate) mod ring;
 mod turns;
 
+pub use crate::compat::ring::RingShaping;
 pub use chain::ChainShaping;
 pub use link::{LONG, Link, Network};
-pub use ring::RingShaping;
 
 use stateright::actor::{Envelope, Id};
 use std::ops::Range;

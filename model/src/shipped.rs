@@ -44,6 +44,10 @@ pub enum Feature {
     /// Ring: clients send their writes in groups, and replicas then keep promises in memory. The
     /// released [`RingActor`](ring::RingActor) cannot do that.
     Groups,
+    /// Ring: a gateway skips the ballots that a replica refuses, even after the attempt has ended.
+    LateRefusals,
+    /// Ring: the write of an absent key waits a moment for the promises of all replicas.
+    AwaitedPromises,
 }
 
 impl Feature {
@@ -68,6 +72,8 @@ impl Feature {
         Feature::Repairs,
         Feature::Rewrites,
         Feature::Groups,
+        Feature::LateRefusals,
+        Feature::AwaitedPromises,
     ];
 
     /// Returns the name that `chainring check --list` prints.
@@ -86,6 +92,8 @@ impl Feature {
             Feature::Repairs => "repairs",
             Feature::Rewrites => "rewrites",
             Feature::Groups => "groups",
+            Feature::LateRefusals => "late refusals",
+            Feature::AwaitedPromises => "awaited promises",
         }
     }
 }
@@ -146,7 +154,9 @@ impl<M: Mechanisms> ChainActors<M> {
             | Feature::Sweeps
             | Feature::Repairs
             | Feature::Rewrites
-            | Feature::Groups => {}
+            | Feature::Groups
+            | Feature::LateRefusals
+            | Feature::AwaitedPromises => {}
         }
         self
     }
@@ -167,7 +177,9 @@ impl<M: Mechanisms> ChainActors<M> {
             | Feature::Sweeps
             | Feature::Repairs
             | Feature::Rewrites
-            | Feature::Groups => false,
+            | Feature::Groups
+            | Feature::LateRefusals
+            | Feature::AwaitedPromises => false,
         };
         Feature::OF_CHAIN.iter().copied().filter(is_off).collect()
     }
@@ -214,13 +226,32 @@ pub struct RingActors<M> {
     attempts: Option<u32>,
     rewrites: bool,
     groups: bool,
+    late_refusals: bool,
+    awaited_promises: bool,
+    level: u32,
     mechanisms: M,
 }
 
 impl<M: Mechanisms> RingActors<M> {
     /// Creates a builder with all features on. Registers remember `recent` operations.
     pub fn new(timeouts: ring::Timeouts, recent: usize, mechanisms: M) -> Self {
-        RingActors { timeouts, recent, attempts: None, rewrites: true, groups: true, mechanisms }
+        RingActors {
+            timeouts,
+            recent,
+            attempts: None,
+            rewrites: true,
+            groups: true,
+            late_refusals: true,
+            awaited_promises: true,
+            level: 1,
+            mechanisms,
+        }
+    }
+
+    /// Sets the feature level with which replicas and gateways start, in place of 1. A process that
+    /// can run beside earlier releases sends them [`ring::Message::Level`] instead.
+    pub fn at_level(self, level: u32) -> Self {
+        RingActors { level, ..self }
     }
 
     /// Limits the number of ballots that a gateway tries for one operation.
@@ -238,6 +269,8 @@ impl<M: Mechanisms> RingActors<M> {
             Feature::Repairs => self.timeouts.repair = None,
             Feature::Rewrites => self.rewrites = false,
             Feature::Groups => self.groups = false,
+            Feature::LateRefusals => self.late_refusals = false,
+            Feature::AwaitedPromises => self.awaited_promises = false,
             Feature::MinCopies
             | Feature::Retention
             | Feature::LeaseWhenAlone
@@ -258,6 +291,8 @@ impl<M: Mechanisms> RingActors<M> {
             Feature::Repairs => self.timeouts.repair.is_none(),
             Feature::Rewrites => !self.rewrites,
             Feature::Groups => !self.groups,
+            Feature::LateRefusals => !self.late_refusals,
+            Feature::AwaitedPromises => !self.awaited_promises,
             Feature::MinCopies
             | Feature::Retention
             | Feature::LeaseWhenAlone
@@ -271,13 +306,26 @@ impl<M: Mechanisms> RingActors<M> {
     /// Builds a replica. `client` runs in the same process, and rewrites keys for it.
     pub fn node<S: Store<ring::Key, ring::Row>>(&self, client: Option<Id>) -> Node<S, M> {
         let node = Node::with(self.recent, self.timeouts.clone(), self.mechanisms.clone());
+        let node = if self.groups { node.at_level(self.level) } else { node.without_memory() };
         client.into_iter().filter(|_| self.rewrites).fold(node, Node::rewriting)
     }
 
     /// Builds a gateway for these clients.
     pub fn gateway<S: Store<ring::Key, ring::Row>>(&self, clients: Vec<Id>) -> ring::Gateway<S, M> {
-        let (timeouts, mechanisms) = (self.timeouts.clone(), self.mechanisms.clone());
-        ring::Gateway::with(clients, self.recent, self.attempts, timeouts, mechanisms)
+        let timeouts = self.timeouts.clone();
+        let mechanisms = self.mechanisms.clone();
+        let mut gateway =
+            ring::Gateway::with(clients, self.recent, self.attempts, timeouts, mechanisms);
+        if self.groups {
+            gateway = gateway.at_level(self.level);
+        }
+        if !self.late_refusals {
+            gateway = gateway.ignoring_late_refusals();
+        }
+        if !self.awaited_promises {
+            gateway = gateway.awaiting_only_a_quorum();
+        }
+        gateway
     }
 
     /// Builds a coordinator that announces views to `gateways`. It consents to force-removing nodes
@@ -320,9 +368,21 @@ mod tests {
         for feature in Feature::OF_RING {
             let less = all.clone().without(*feature);
             assert_eq!(less.switched_off(), [*feature]);
-            let node = |it: &RingActors<_>| format!("{:?}", it.node::<Disk>(Some(7.into())));
-            // A replica handles groups whenever a client sends them.
-            assert_eq!(node(&all) == node(&less), *feature == Feature::Groups, "{feature:?}");
+            let actors = |it: &RingActors<_>| {
+                format!("{:?}", (it.node::<Disk>(Some(7.into())), it.gateway::<Disk>(Vec::new())))
+            };
+            assert_ne!(actors(&all), actors(&less), "{feature:?}");
+        }
+    }
+
+    #[test]
+    fn only_actors_with_groups_start_at_a_higher_level() {
+        type Disk = MapStore<ring::Key, ring::Row>;
+        let all = RingActors::new(ring::Timeouts::default(), ring::RECENT, Intact).at_level(3);
+        for (actors, has_groups) in [(all.clone(), true), (all.without(Feature::Groups), false)] {
+            let node = format!("{:?}", actors.node::<Disk>(None));
+            let gateway = format!("{:?}", actors.gateway::<Disk>(Vec::new()));
+            assert_eq!([node, gateway].map(|it| it.contains("level: 3")), [has_groups; 2]);
         }
     }
 }

@@ -2,7 +2,7 @@
 //! release still compile. New code should import the original items.
 //!
 //! Each module here is re-exported at the crate root, or merged into the top-level module of the
-//! same name.
+//! same name. `compat/` has what the released actors of a ring need in order to be checked.
 //!
 //! These items of commit cd87285 have no alias. Each is followed by what replaces it.
 //!
@@ -25,6 +25,9 @@
 //! - `simulate::engine::DID_NOT_FINISH`: `claim::Claim::DidNotFinish.name()`
 //! - the field `simulate::scene::Scene::under_way`: the method of that name
 //! - `invariants::pending`, `shared::Table`, `spent::alike`: nothing
+
+pub(crate) mod ring_actors;
+pub(crate) mod ring_world;
 
 /// See [`checker::checked`](crate::checker::checked).
 pub mod checked {

@@ -24,6 +24,7 @@
 
 pub(crate) mod batches;
 pub mod linearizable;
+mod ring;
 pub mod search;
 
 use crate::machine::single;
@@ -32,7 +33,6 @@ use chainring_model::chain::msg::{Invoke, Opened, Request, Return, Scan, Scanned
 use chainring_model::chain::{Msg, Report, View};
 use chainring_model::coordinator;
 use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal, Value};
-use chainring_model::ring;
 use linearizable::Linearizations;
 use smallvec::SmallVec;
 use stateright::actor::{Envelope, Id};
@@ -626,55 +626,6 @@ fn announces_rebootstrap(msg: &coordinator::MsgOf<View>) -> bool {
 /// Returns whether a message is an operator's re-bootstrap request.
 fn requests_rebootstrap(msg: &coordinator::MsgOf<View>) -> bool {
     matches!(msg, coordinator::Msg::Report(Report::BeginAnew { .. }))
-}
-
-/// A ring does not store refused operations, so they do not count as acknowledged updates.
-impl Recorder<ring::Msg> for History {
-    fn earlier(&self) -> Vec<(Key, Op, Option<Outcome>)> {
-        self.seen.earlier()
-    }
-
-    fn sent(&self, Envelope { src, dst, msg }: Envelope<&ring::Msg>) -> Option<Self> {
-        match msg {
-            ring::Msg::Invoke(ring::msg::Invoke { id, key, op }) => {
-                Some(self.call(src, *id, key, op))
-            }
-            // A gateway announces the same incarnation to each of its clients, so incarnations are
-            // tracked per receiving client.
-            ring::Msg::Opened(ring::msg::Opened { incarnation }) => {
-                Some(self.start(dst, *incarnation))
-            }
-            _ => None,
-        }
-    }
-
-    fn received(&self, Envelope { src, dst, msg }: Envelope<&ring::Msg>) -> Option<Self> {
-        match msg {
-            ring::Msg::Read(ring::msg::Read { id, .. })
-            | ring::Msg::Prepare(ring::msg::Prepare { id, .. })
-            | ring::Msg::Accept(ring::msg::Accept { id, .. }) => self.begin(*id),
-            ring::Msg::Return(ring::msg::Return { id, outcome }) => {
-                let ended = self.end(dst, *id, outcome);
-                let is_refused = matches!(single::decoded(outcome), Outcome::Refused(_));
-                Some(if is_refused { ended.refused(*id) } else { ended })
-            }
-            ring::Msg::Scan(ring::msg::Scan { ticket, .. }) => self.list(src, *ticket),
-            _ => None,
-        }
-    }
-
-    fn heeds(msg: &ring::Msg) -> bool {
-        matches!(
-            msg,
-            ring::Msg::Invoke(_)
-                | ring::Msg::Return(_)
-                | ring::Msg::Opened(_)
-                | ring::Msg::Read(_)
-                | ring::Msg::Prepare(_)
-                | ring::Msg::Accept(_)
-                | ring::Msg::Scan(_)
-        )
-    }
 }
 
 impl Clone for History {

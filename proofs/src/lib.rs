@@ -34,6 +34,8 @@ pub mod components;
 pub mod coverage;
 pub mod history;
 #[doc(hidden)]
+pub mod internal;
+#[doc(hidden)]
 pub mod machine;
 pub mod mutants;
 pub mod picture;
@@ -122,7 +124,7 @@ pub mod ring {
     pub(crate) mod invariants;
     pub mod liveness;
     mod machine;
-    mod model;
+    pub(crate) mod model;
     pub mod models;
     pub mod mutants;
     mod pipeline;
@@ -135,7 +137,7 @@ pub mod ring {
     pub mod world;
 
     pub use crate::compat::ring::*;
-    pub use invariants::of_ring;
+    pub use crate::compat::ring_world::of_ring;
     pub use reached::Reached;
     pub(crate) use setup::WITH_STANDBY;
     pub use setup::{Client, CrashTargets, InitialRegister, Setup, WriteProgress};

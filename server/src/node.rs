@@ -410,7 +410,7 @@ impl<P: Operate> Running<P> {
         let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
         let (heartbeats, transport) = (Heartbeats::new(), Arc::<OnceLock<Transport>>::default());
         let round_trips = round_trips::RoundTrips::new(&transport, &level);
-        let shaper = NodeShaper::<P>::new(&heartbeats, &activity, &round_trips, &level, &journal);
+        let shaper = NodeShaper::<P>::new(&heartbeats, &activity, &round_trips, &journal);
         let driver = driver.shaped(shaper);
         #[cfg(feature = "mutants")]
         let (is_led, driver) = match options.lead {

@@ -1,8 +1,9 @@
 //! Replays nodes' traces, and checks each step against the specifications.
 
 use chainring::config;
-use chainring::node::trace::{self, ChainNode, GroupingNode, Replayed, Watcher};
+use chainring::node::trace::{self, ChainNode, Replayed, RingRole, Watcher};
 use chainring_proofs::coverage::{self, Classified, Kind};
+use chainring_proofs::internal::map_ring;
 use chainring_proofs::refinement::{self, Call, Event, Mapping, Tally};
 use chainring_proofs::walk::Protocol;
 use chainring_runtime::driver::{self, Step};
@@ -37,7 +38,7 @@ pub fn replay_with_coverage(files: &[PathBuf]) -> Result<(Replayed, Option<Tally
 
 fn check(files: &[PathBuf]) -> Result<(Replayed, Found), String> {
     let mut check = Check::default();
-    let replayed = trace::watch_groups(files, &mut check).map_err(|error| error.to_string())?;
+    let replayed = trace::watch_roles(files, &mut check).map_err(|error| error.to_string())?;
     check.found.failure.take().map_or(Ok((replayed, check.found)), Err)
 }
 
@@ -45,7 +46,7 @@ fn check(files: &[PathBuf]) -> Result<(Replayed, Found), String> {
 #[derive(Default)]
 struct Check {
     chain: HashMap<Id, (u32, ChainNode)>,
-    ring: HashMap<Id, (u32, GroupingNode)>,
+    ring: HashMap<Id, (u32, RingRole)>,
     found: Found,
 }
 
@@ -103,12 +104,12 @@ impl Watcher<ChainNode> for Check {
     }
 }
 
-impl Watcher<GroupingNode> for Check {
-    fn starts(&mut self, node: u32, id: Id, actor: &GroupingNode) {
+impl Watcher<RingRole> for Check {
+    fn starts(&mut self, node: u32, id: Id, actor: &RingRole) {
         self.ring.insert(id, (node, actor.clone()));
     }
 
-    fn sees(&mut self, step: &Step<'_, GroupingNode>, before: &<GroupingNode as Actor>::State) {
-        self.found.check(&self.ring[&step.id], step, before, refinement::ring::map_groups);
+    fn sees(&mut self, step: &Step<'_, RingRole>, before: &<RingRole as Actor>::State) {
+        self.found.check(&self.ring[&step.id], step, before, map_ring);
     }
 }

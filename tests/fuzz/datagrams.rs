@@ -31,7 +31,7 @@ const FORGED: u8 = 2;
 #[derive(Debug, Deserialize, PartialEq, Serialize)]
 enum Msg {
     Chain(Packet<chain::Msg>),
-    Ring(Packet<ring::Msg>),
+    Ring(ring::Message),
     Membership(membership::Msg),
     Witness(witness::Msg),
     Text(String),

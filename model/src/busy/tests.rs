@@ -1,4 +1,5 @@
 use super::*;
+use crate::chain::Report;
 use crate::chain::msg::Invoke;
 use crate::chain::{ChainActor, Entry, Gateway, Key, Msg, Nested, Reads, Replica, Row, Timeouts};
 use crate::coordinator::Coordinator;

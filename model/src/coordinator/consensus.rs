@@ -228,6 +228,9 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         };
         let ballot = proposal.ballot;
         proposal.view = Some(view.clone());
+        if self.withholds_alone && state.removes_heard_member_alone(&view) {
+            state.withheld.insert(view.clone());
+        }
         self.broadcast(id, &state.decided, Msg::Accept(Accept { ballot, view }), out);
         self.vote_for_own(id, state, out);
     }

@@ -80,6 +80,13 @@ impl<V: View, S: Store<Key, Row<V>>> StateOf<V, S> {
         left_out.all(|member| self.leases.get(member) != Some(&true))
     }
 
+    /// Returns whether this is the only coordinator, and `view` removes a member that it does not
+    /// suspect. That member's heartbeats would renew its grant for ever.
+    pub(super) fn removes_heard_member_alone(&self, view: &V) -> bool {
+        let is_removed = |id: &Id| !view.leased().contains(id) && !self.suspects.contains(id);
+        self.decided.coordinators().len() == 1 && self.decided.leased().iter().any(is_removed)
+    }
+
     /// Returns whether a view that this coordinator has voted for, or was asked to vote for,
     /// removes the member. `has_voted_alone` is `false` only in a mutant, which then disregards the
     /// vote already cast.

@@ -158,7 +158,6 @@ fn the_list_has_the_number_and_the_size_of_each_message() {
         Extension::AcceptedKeys(vec![Accepted { id, ballot }; MAX_KEYS]),
         Extension::Synced,
         Extension::Stopping,
-        Extension::CompareNow,
     ];
     for (msg, listed) in largest.into_iter().zip(LIST) {
         assert_eq!(msg.listed(), listed);

@@ -1,9 +1,8 @@
 //! An enum of all ring actors, since the checker and the runtime need a single actor type.
 
-use super::node::memory::Memory;
 use super::{
-    Gateway, GatewayState, Key, Msg, Node, NodeState, Oracle, OracleState, Report, Row, Script,
-    ScriptState, Timer, View,
+    AcceptorState, Gateway, Key, Message, Node, Oracle, OracleState, ProposerState, Report, Row,
+    Script, ScriptState, Timer, View,
 };
 use crate::coordinator::{self, Coordinator, CoordinatorState};
 use crate::mechanism::{Intact, Mechanisms};
@@ -11,13 +10,14 @@ use crate::membership::{self, Member, MemberState};
 use crate::nested::{Nested, lift, nested_store, with_part};
 use crate::release::Release;
 use crate::store::Store;
-use stateright::actor::{Actor, Id, Out};
+use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::ops::Bound;
 
-/// Any actor of a ring.
+/// Any actor of a ring, as nodes and models run it.
 #[derive(Clone, Debug)]
-pub enum RingActor<S, M = Intact> {
+#[non_exhaustive]
+pub enum Actor<S, M = Intact> {
     /// A replica, which is the acceptor for its keys.
     Node(Node<S, M>),
     /// The entry point for clients' requests, and their proposer.
@@ -38,13 +38,14 @@ pub enum RingActor<S, M = Intact> {
     clippy::large_enum_variant,
     reason = "there is one of these an actor, and it is not moved about"
 )]
-pub enum RingState<S> {
+#[non_exhaustive]
+pub enum ActorState<S> {
     /// An actor that is down, or refused to start without its store.
     Stopped,
     /// A replica's state.
-    Node(NodeState<S>),
+    Node(AcceptorState<S>),
     /// A gateway's state.
-    Gateway(GatewayState<S>),
+    Gateway(ProposerState<S>),
     /// A coordinator's state.
     Coordinator(CoordinatorState<View, Report, Nested<S>>),
     /// A failure detector's state.
@@ -55,94 +56,96 @@ pub enum RingState<S> {
     Script(ScriptState),
 }
 
-impl<S> RingState<S> {
+impl<S> ActorState<S> {
     /// Returns the newest view that the actor knows, if it follows views.
     pub fn view(&self) -> Option<&View> {
         match self {
-            RingState::Node(node) => Some(&node.view),
-            RingState::Gateway(gateway) => Some(&gateway.view),
-            RingState::Coordinator(coordinator) => Some(&coordinator.decided),
-            RingState::Oracle(oracle) => Some(&oracle.view),
-            RingState::Member(_) | RingState::Script(_) | RingState::Stopped => None,
+            ActorState::Node(node) => Some(&node.view),
+            ActorState::Gateway(gateway) => Some(&gateway.view),
+            ActorState::Coordinator(coordinator) => Some(&coordinator.decided),
+            ActorState::Oracle(oracle) => Some(&oracle.view),
+            ActorState::Member(_) | ActorState::Script(_) | ActorState::Stopped => None,
         }
     }
 }
 
-impl<S: Store<Key, Row>, M: Mechanisms> Release for RingActor<S, M> {
+impl<S: Store<Key, Row>, M: Mechanisms> Release for Actor<S, M> {
+    fn leaves_at_once(&self, _: Id, _: Id, msg: &Message) -> bool {
+        matches!(msg, Message::PromiseKeys(it) if it.is_synced)
+    }
+
     fn waits_for_company(&self, timer: &Timer) -> bool {
         matches!(timer, Timer::Follow)
     }
 }
 
-impl<S: Store<Key, Row>, M: Mechanisms> Actor for RingActor<S, M> {
-    type Msg = Msg;
+impl<S: Store<Key, Row>, M: Mechanisms> stateright::actor::Actor for Actor<S, M> {
+    type Msg = Message;
     type Timer = Timer;
-    type State = RingState<S>;
+    type State = ActorState<S>;
     type Storage = S;
     type Random = ();
 
-    fn on_start(&self, id: Id, storage: &Option<S>, out: &mut Out<Self>) -> RingState<S> {
+    fn on_start(&self, id: Id, storage: &Option<S>, out: &mut Out<Self>) -> ActorState<S> {
         match self {
-            RingActor::Node(node) => node.on_start(id, storage, out),
-            RingActor::Gateway(gateway) => gateway.on_start(storage, out),
-            RingActor::Coordinator(coordinator) => {
+            Actor::Node(node) => node.on_start(id, storage, out),
+            Actor::Gateway(gateway) => gateway.on_start(storage, out),
+            Actor::Coordinator(coordinator) => {
                 let mut nested = Out::new();
                 let started = coordinator.start(id, storage.clone().map(Nested), &mut nested);
-                lift(nested, out, Msg::Views, Timer::Views, |Nested(store)| store);
-                started.map_or(RingState::Stopped, RingState::Coordinator)
+                lift(nested, out, Message::Views, Timer::Views, |Nested(store)| store);
+                started.map_or(ActorState::Stopped, ActorState::Coordinator)
             }
-            RingActor::Member(member) => {
+            Actor::Member(member) => {
                 let mut nested = Out::new();
                 let started = member.start(id, storage.clone().map(Nested), &mut nested);
                 lift(nested, out, said_by_member, Timer::Members, |Nested(store)| store);
-                started.map_or(RingState::Stopped, RingState::Member)
+                started.map_or(ActorState::Stopped, ActorState::Member)
             }
-            RingActor::Oracle(oracle) => RingState::Oracle(oracle.on_start(out)),
-            RingActor::Script(script) => RingState::Script(script.on_start(out)),
+            Actor::Oracle(oracle) => ActorState::Oracle(oracle.on_start(out)),
+            Actor::Script(script) => ActorState::Script(script.on_start(out)),
         }
     }
 
     fn on_msg(
         &self,
         id: Id,
-        state: &mut Cow<'_, RingState<S>>,
+        state: &mut Cow<'_, ActorState<S>>,
         src: Id,
-        msg: Msg,
+        msg: Message,
         out: &mut Out<Self>,
     ) {
         match self {
-            RingActor::Node(node) => {
-                // The released actor has no ceiling, and so saves each promise.
-                let memory = &mut Memory::default();
-                with_part!(state, RingState::Node, |part| {
-                    node.on_msg(id, (part, memory), src, msg, out)
+            Actor::Node(node) => {
+                with_part!(state, ActorState::Node, |part| {
+                    node.receive(id, part, src, msg, out)
                 });
             }
-            RingActor::Gateway(gateway) => {
-                with_part!(state, RingState::Gateway, |part| gateway
+            Actor::Gateway(gateway) => {
+                with_part!(state, ActorState::Gateway, |part| gateway
                     .on_msg(id, part, src, msg, out));
             }
-            RingActor::Coordinator(coordinator) => {
-                let Msg::Views(msg) = msg else { return };
+            Actor::Coordinator(coordinator) => {
+                let Message::Views(msg) = msg else { return };
                 let mut nested = Out::new();
-                with_part!(state, RingState::Coordinator, |part| {
+                with_part!(state, ActorState::Coordinator, |part| {
                     coordinator.receive(id, part, src, msg, &mut nested)
                 });
-                lift(nested, out, Msg::Views, Timer::Views, |Nested(store)| store);
+                lift(nested, out, Message::Views, Timer::Views, |Nested(store)| store);
             }
-            RingActor::Member(member) => {
-                let Msg::Members(msg) = msg else { return };
+            Actor::Member(member) => {
+                let Message::Members(msg) = msg else { return };
                 let mut nested = Out::new();
-                with_part!(state, RingState::Member, |part| {
+                with_part!(state, ActorState::Member, |part| {
                     member.receive(id, part, src, msg, &mut nested)
                 });
                 lift(nested, out, said_by_member, Timer::Members, |Nested(store)| store);
             }
-            RingActor::Oracle(oracle) => {
-                with_part!(state, RingState::Oracle, |part| oracle.on_msg(part, src, msg, out));
+            Actor::Oracle(oracle) => {
+                with_part!(state, ActorState::Oracle, |part| oracle.on_msg(part, src, msg, out));
             }
-            RingActor::Script(script) => {
-                with_part!(state, RingState::Script, |part| script.on_msg(part, src, msg, out));
+            Actor::Script(script) => {
+                with_part!(state, ActorState::Script, |part| script.on_msg(part, src, msg, out));
             }
         }
     }
@@ -150,52 +153,49 @@ impl<S: Store<Key, Row>, M: Mechanisms> Actor for RingActor<S, M> {
     fn on_timeout(
         &self,
         id: Id,
-        state: &mut Cow<'_, RingState<S>>,
+        state: &mut Cow<'_, ActorState<S>>,
         timer: &Timer,
         out: &mut Out<Self>,
     ) {
         match self {
-            RingActor::Node(node) => {
-                let memory = &mut Memory::default();
-                with_part!(state, RingState::Node, |part| {
-                    node.on_timeout(id, (part, memory), timer, out)
-                });
+            Actor::Node(node) => {
+                with_part!(state, ActorState::Node, |part| { node.timeout(id, part, timer, out) });
             }
-            RingActor::Gateway(gateway) => {
-                with_part!(state, RingState::Gateway, |part| gateway
+            Actor::Gateway(gateway) => {
+                with_part!(state, ActorState::Gateway, |part| gateway
                     .on_timeout(id, part, timer, out));
             }
-            RingActor::Coordinator(coordinator) => {
+            Actor::Coordinator(coordinator) => {
                 let Timer::Views(timer) = timer else { return };
                 let mut nested = Out::new();
-                with_part!(state, RingState::Coordinator, |part| {
+                with_part!(state, ActorState::Coordinator, |part| {
                     coordinator.timeout(id, part, timer, &mut nested)
                 });
-                lift(nested, out, Msg::Views, Timer::Views, |Nested(store)| store);
+                lift(nested, out, Message::Views, Timer::Views, |Nested(store)| store);
             }
-            RingActor::Member(member) => {
+            Actor::Member(member) => {
                 let Timer::Members(timer) = timer else { return };
                 let mut nested = Out::new();
-                with_part!(state, RingState::Member, |part| {
+                with_part!(state, ActorState::Member, |part| {
                     member.timeout(id, part, timer, &mut nested)
                 });
                 lift(nested, out, said_by_member, Timer::Members, |Nested(store)| store);
             }
-            RingActor::Oracle(oracle) => {
-                with_part!(state, RingState::Oracle, |part| oracle.on_timeout(part, timer, out));
+            Actor::Oracle(oracle) => {
+                with_part!(state, ActorState::Oracle, |part| oracle.on_timeout(part, timer, out));
             }
-            RingActor::Script(_) => {}
+            Actor::Script(_) => {}
         }
     }
 
     fn name(&self) -> String {
         let name = match self {
-            RingActor::Node(_) => "node",
-            RingActor::Gateway(_) => "gateway",
-            RingActor::Coordinator(_) => "coordinator",
-            RingActor::Member(_) => "member",
-            RingActor::Oracle(_) => "oracle",
-            RingActor::Script(_) => "client",
+            Actor::Node(_) => "node",
+            Actor::Gateway(_) => "gateway",
+            Actor::Coordinator(_) => "coordinator",
+            Actor::Member(_) => "member",
+            Actor::Oracle(_) => "oracle",
+            Actor::Script(_) => "client",
         };
         name.to_string()
     }
@@ -203,12 +203,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Actor for RingActor<S, M> {
 
 /// Wraps a failure detector's message in a ring message. A list of failed nodes becomes a report to
 /// the coordinator.
-fn said_by_member(msg: membership::Msg) -> Msg {
+fn said_by_member(msg: membership::Msg) -> Message {
     match msg {
         membership::Msg::Report(membership::msg::Report { gone }) => {
-            Msg::Views(coordinator::Msg::Report(Report::Members { gone }))
+            Message::Views(coordinator::Msg::Report(Report::Members { gone }))
         }
-        msg @ (membership::Msg::Gossip(_) | membership::Msg::Leave) => Msg::Members(msg),
+        msg @ (membership::Msg::Gossip(_) | membership::Msg::Leave) => Message::Members(msg),
     }
 }
 
@@ -230,11 +230,11 @@ mod tests {
         let mut store = Nested(Disk::default());
         Member::init(&mut store);
         let member = Member::new(node, [].into(), Some(coordinator.into()), Default::default());
-        let mut member = Solo::start(RingActor::Member(member), own, store.0);
+        let mut member = Solo::start(Actor::Member(member), own, store.0);
         assert!(member.timer(&Timer::Members(membership::Timer::Probe)).is_some());
         let gone = Report::Members { gone: [node].into() };
-        let report = [(coordinator, Msg::Views(coordinator::Msg::Report(gone)))];
-        assert_eq!(member.hears(own, Msg::Members(membership::Msg::Leave)), report);
+        let report = [(coordinator, Message::Views(coordinator::Msg::Report(gone)))];
+        assert_eq!(member.hears(own, Message::Members(membership::Msg::Leave)), report);
         assert_eq!(member.fires(Timer::Members(membership::Timer::Report)), report);
     }
 
@@ -248,14 +248,17 @@ mod tests {
         let promised = coordinator::Ballot { round: 1, proposer: Id::from(2) };
         let accepted = Some((promised, view(2)));
         store.put(coordinator::Key::Vote, coordinator::Row::Vote { promised, accepted });
-        let actor = RingActor::Coordinator(Coordinator::new(Vec::new(), Default::default()));
+        let actor = Actor::Coordinator(Coordinator::new(Vec::new(), Default::default()));
         let sent = Solo::start(actor, 1, store.0).fires(Timer::Views(coordinator::Timer::Drive));
-        assert!(matches!(sent[..], [(2, Msg::Views(coordinator::Msg::Prepare(_)))]), "{sent:?}");
+        assert!(
+            matches!(sent[..], [(2, Message::Views(coordinator::Msg::Prepare(_)))]),
+            "{sent:?}"
+        );
     }
 
     #[test]
     fn view_polls_are_coalesced_and_operation_timers_are_not() {
-        let gateway = RingActor::<Disk>::Gateway(Gateway::new(Vec::new(), 1, Timeouts::default()));
+        let gateway = Actor::<Disk>::Gateway(Gateway::new(Vec::new(), 1, Timeouts::default()));
         assert!(gateway.waits_for_company(&Timer::Follow));
         for timer in [Timer::Resend(0), Timer::Backoff(0), Timer::Deadline(0)] {
             assert!(!gateway.waits_for_company(&timer), "{timer:?}");

@@ -5,7 +5,7 @@
 //! be scanned, and counters must not overflow.
 
 use super::place::position;
-use super::{Ballot, Content, Copied, MAX_KEY_BYTES, Msg, Slice, Span};
+use super::{Ballot, Content, Copied, MAX_KEY_BYTES, Message, Slice, Span};
 use crate::kv;
 use crate::ring::msg::{
     Accept, Behind, Compare, Compared, Copies, Fetch, Held, Prepare, Promise, Read, Refuse, Rows,
@@ -19,42 +19,42 @@ const BEYOND: u64 = u64::MAX / 2;
 pub(super) const SHOWN: usize = 1024;
 
 /// Tells whether a message is well formed, so that a correct actor could have sent it.
-pub(crate) fn is_believable(msg: &Msg) -> bool {
+pub(crate) fn is_believable(msg: &Message) -> bool {
     match msg {
-        Msg::Read(Read { key, .. }) | Msg::Behind(Behind { key, .. }) => fits(key),
-        Msg::Compare(Compare { slice, .. }) => is_slice(slice),
-        Msg::Compared(Compared { slice, rows, looked, .. }) => {
+        Message::Read(Read { key, .. }) | Message::Behind(Behind { key, .. }) => fits(key),
+        Message::Compare(Compare { slice, .. }) => is_slice(slice),
+        Message::Compared(Compared { slice, rows, looked, .. }) => {
             let rows = rows.as_deref().unwrap_or_default();
             is_slice(slice)
                 && looked.as_ref().is_none_or(|(_, key)| fits(key))
                 && rows.len() <= SHOWN
                 && rows.iter().all(|row| fits(&row.key) && is_counted(&row.accepted))
         }
-        Msg::Want(Want { keys, then, .. }) => are_named(keys) && then.iter().all(is_slice),
-        Msg::Copies(Copies { rows, rest, then, .. }) => {
+        Message::Want(Want { keys, then, .. }) => are_named(keys) && then.iter().all(is_slice),
+        Message::Copies(Copies { rows, rest, then, .. }) => {
             are_named(rest)
                 && then.iter().all(is_slice)
                 && rows.len() <= SHOWN
                 && rows.iter().all(is_copied)
         }
-        Msg::Prepare(Prepare { key, ballot, .. }) | Msg::Held(Held { key, ballot, .. }) => {
+        Message::Prepare(Prepare { key, ballot, .. }) | Message::Held(Held { key, ballot, .. }) => {
             fits(key) && is_counted(ballot)
         }
-        Msg::Accept(Accept { key, ballot, content, rider, .. }) => {
+        Message::Accept(Accept { key, ballot, content, rider, .. }) => {
             fits(key)
                 && is_counted(ballot)
                 && is_dated(content)
                 && rider.is_none_or(|rider| is_counted(&rider) && rider.epoch == ballot.epoch)
         }
-        Msg::Sweep(Sweep { key, ballot, content, .. }) => {
+        Message::Sweep(Sweep { key, ballot, content, .. }) => {
             fits(key) && is_counted(ballot) && is_dated(content)
         }
-        Msg::Promise(Promise { accepted, content, .. }) => {
+        Message::Promise(Promise { accepted, content, .. }) => {
             is_counted(accepted) && is_dated(content)
         }
-        Msg::Refuse(Refuse { promised, .. }) => is_counted(promised),
-        Msg::Fetch(Fetch { span, after, .. }) => is_within(span, after.as_ref()),
-        Msg::Rows(Rows { span, after, rows, floors, .. }) => {
+        Message::Refuse(Refuse { promised, .. }) => is_counted(promised),
+        Message::Fetch(Fetch { span, after, .. }) => is_within(span, after.as_ref()),
+        Message::Rows(Rows { span, after, rows, floors, .. }) => {
             is_within(span, after.as_ref())
                 && is_counted(&floors.ballot)
                 && floors.version < BEYOND
@@ -62,22 +62,38 @@ pub(crate) fn is_believable(msg: &Msg) -> bool {
                     is_copied(row) && (span.from..=span.upto).contains(&position(&row.key))
                 })
         }
-        Msg::Scan(Scan { after, .. }) => after.as_ref().is_none_or(|(_, key)| fits(key)),
+        Message::Scan(Scan { after, .. }) => after.as_ref().is_none_or(|(_, key)| fits(key)),
+        Message::ReadKeys(read) => {
+            msg.is_within_bound() && read.keys.iter().all(|(key, _)| fits(key))
+        }
+        // Each key of these is checked as a message of its own.
+        Message::Votes(_)
+        | Message::InvokeKeys(_)
+        | Message::PrepareKeys(_)
+        | Message::PromiseKeys(_)
+        | Message::AcceptKeys(_)
+        | Message::AcceptedKeys(_) => msg.is_within_bound(),
         // These are only matched against local state, or are checked by their handlers.
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Vote(_)
-        | Msg::Accepted(_)
-        | Msg::Scanned(_)
-        | Msg::Belong(_)
-        | Msg::Views(_)
-        | Msg::Members(_)
-        | Msg::Outbid(_) => true,
+        Message::Opened(_)
+        | Message::Invoke(_)
+        | Message::Return(_)
+        | Message::Vote(_)
+        | Message::Accepted(_)
+        | Message::Scanned(_)
+        | Message::Belong(_)
+        | Message::Views(_)
+        | Message::Members(_)
+        | Message::Outbid(_)
+        | Message::Synced
+        | Message::Stopping
+        | Message::CompareNow
+        | Message::Level(_)
+        | Message::Rewrite(_)
+        | Message::Wake => true,
     }
 }
 
-pub(crate) fn fits(key: &kv::Key) -> bool {
+fn fits(key: &kv::Key) -> bool {
     key.len() <= MAX_KEY_BYTES
 }
 
@@ -115,21 +131,21 @@ mod tests {
     use super::*;
     use crate::kv::OpId;
     use crate::mechanism::Intact;
-    use crate::ring::{Copied, Floors, Key, Listed, Node, Ring, RingActor, Row, Timeouts, View};
+    use crate::ring::{Actor, Copied, Floors, Key, Listed, Node, Ring, Row, Timeouts, View};
     use crate::store::MapStore;
-    use stateright::actor::{Actor, Id, Out};
+    use stateright::actor::{Actor as _, Id, Out};
     use std::borrow::Cow;
 
     /// A node ignores malformed messages, but answers their well-formed counterparts.
     #[test]
     fn malformed_messages_are_ignored() {
-        let node: RingActor<MapStore<Key, Row>, Intact> =
-            RingActor::Node(Node::new(16, Timeouts::default()));
+        let node: Actor<MapStore<Key, Row>, Intact> =
+            Actor::Node(Node::new(16, Timeouts::default()));
         let (this, gateway) = (Id::from(0), Id::from(9));
         let mut store = MapStore::default();
         Node::init(&mut store, View::stable(1, Ring::of([this])));
         let state = node.on_start(this, &Some(store), &mut Out::new());
-        let is_answered = |msg: Msg| {
+        let is_answered = |msg: Message| {
             let (mut state, mut out) = (Cow::Borrowed(&state), Out::new());
             node.on_msg(this, &mut state, gateway, msg, &mut out);
             matches!(state, Cow::Owned(_)) || !out.is_empty()
@@ -137,22 +153,22 @@ mod tests {
         let id = OpId { gateway, incarnation: 1, lane: 0, seq: 1 };
         let ballot = |n| Ballot { epoch: 1, n, gateway, incarnation: 1 };
         let read =
-            |length| Msg::Read(Read { epoch: 1, id, key: kv::Key::from(vec![b'k'; length]) });
+            |length| Message::Read(Read { epoch: 1, id, key: kv::Key::from(vec![b'k'; length]) });
         assert!(is_answered(read(MAX_KEY_BYTES)) && !is_answered(read(MAX_KEY_BYTES + 1)));
         let prepare = |length, n| {
             let key = kv::Key::from(vec![b'k'; length]);
-            Msg::Prepare(Prepare { id, key, ballot: ballot(n) })
+            Message::Prepare(Prepare { id, key, ballot: ballot(n) })
         };
         assert!(is_answered(prepare(1, 1)));
         assert!(!is_answered(prepare(1, u64::MAX)) && !is_answered(prepare(MAX_KEY_BYTES + 1, 1)));
         let accept = |version| {
             let content = Content { version, ..Content::default() };
-            Msg::Accept(Accept { id, key: "k".into(), ballot: ballot(1), content, rider: None })
+            Message::Accept(Accept { id, key: "k".into(), ballot: ballot(1), content, rider: None })
         };
         assert!(is_answered(accept(1)) && !is_answered(accept(u64::MAX)));
         let fetch = |from, upto, after: Option<(u64, usize)>| {
             let after = after.map(|(at, length)| (at, kv::Key::from(vec![b'k'; length])));
-            Msg::Fetch(Fetch { epoch: 1, span: Span { from, upto }, after })
+            Message::Fetch(Fetch { epoch: 1, span: Span { from, upto }, after })
         };
         assert!(is_answered(fetch(1, 5, None)) && is_answered(fetch(1, 5, Some((5, 1)))));
         for mad in [
@@ -166,27 +182,28 @@ mod tests {
             let (key, content) = (key.into(), Content::default());
             let row = Copied { key, accepted: ballot(1), voted: true, content };
             let (after, floors) = (None, Floors::default());
-            Msg::Rows(Rows { epoch: 1, span, after, rows: vec![row], more: false, floors })
+            Message::Rows(Rows { epoch: 1, span, after, rows: vec![row], more: false, floors })
         };
         let slice = |after: Option<u64>, upto: Option<u64>, length: usize| {
             let place = |at| (at, kv::Key::from(vec![b'k'; length]));
             Slice { after: after.map(place), upto: upto.map(place) }
         };
-        let compare = |slice| Msg::Compare(Compare { epoch: 1, slice, digest: Default::default() });
+        let compare =
+            |slice| Message::Compare(Compare { epoch: 1, slice, digest: Default::default() });
         assert!(is_answered(compare(slice(None, None, 1))));
         assert!(is_answered(compare(slice(Some(1), Some(1), 1))));
         assert!(!is_answered(compare(slice(Some(2), Some(1), 1))));
         assert!(!is_answered(compare(slice(Some(1), None, MAX_KEY_BYTES + 1))));
         let want = |keys, length| {
             let keys = vec![kv::Key::from(vec![b'k'; length]); keys];
-            Msg::Want(Want { epoch: 1, keys, then: None })
+            Message::Want(Want { epoch: 1, keys, then: None })
         };
         assert!(is_answered(want(SHOWN, 1)));
         assert!(!is_answered(want(SHOWN + 1, 1)) && !is_answered(want(1, MAX_KEY_BYTES + 1)));
         let copies = |rows, n| {
             let (key, content) = ("k".into(), Content::default());
             let row = Copied { key, accepted: ballot(n), voted: true, content };
-            Msg::Copies(Copies { epoch: 1, rows: vec![row; rows], rest: vec![], then: None })
+            Message::Copies(Copies { epoch: 1, rows: vec![row; rows], rest: vec![], then: None })
         };
         assert!(is_believable(&copies(SHOWN, 1)));
         assert!(!is_believable(&copies(1, u64::MAX)) && !is_believable(&copies(SHOWN + 1, 1)));
@@ -197,29 +214,29 @@ mod tests {
 
     const CIRCLE: Span = Span { from: 0, upto: u64::MAX };
 
-    fn compared(slice: Slice, rows: Vec<Listed>, looked: Option<(u64, kv::Key)>) -> Msg {
-        Msg::Compared(Compared { epoch: 1, slice, rows: Some(rows), looked })
+    fn compared(slice: Slice, rows: Vec<Listed>, looked: Option<(u64, kv::Key)>) -> Message {
+        Message::Compared(Compared { epoch: 1, slice, rows: Some(rows), looked })
     }
 
-    fn given(after: Option<(u64, kv::Key)>, rows: Vec<Copied>, floors: Floors) -> Msg {
-        Msg::Rows(Rows { epoch: 1, span: CIRCLE, after, rows, more: false, floors })
+    fn given(after: Option<(u64, kv::Key)>, rows: Vec<Copied>, floors: Floors) -> Message {
+        Message::Rows(Rows { epoch: 1, span: CIRCLE, after, rows, more: false, floors })
     }
 
     /// Returns each kind of message that carries a whole register.
-    fn carrying(key: kv::Key, ballot: Ballot, content: Content) -> Vec<Msg> {
+    fn carrying(key: kv::Key, ballot: Ballot, content: Content) -> Vec<Message> {
         let sweep = Sweep { epoch: 1, key: key.clone(), ballot, content: content.clone() };
         let id = OpId { gateway: Id::from(9), incarnation: 1, lane: 0, seq: 1 };
         let accept = Accept { id, key: key.clone(), ballot, content: content.clone(), rider: None };
         let rows = vec![Copied { key, accepted: ballot, voted: true, content }];
         vec![
-            Msg::Accept(accept),
-            Msg::Sweep(sweep),
+            Message::Accept(accept),
+            Message::Sweep(sweep),
             given(None, rows.clone(), Floors::default()),
-            Msg::Copies(Copies { epoch: 1, rows, rest: vec![], then: None }),
+            Message::Copies(Copies { epoch: 1, rows, rest: vec![], then: None }),
         ]
     }
 
-    fn listed(key: kv::Key, accepted: Ballot, times: usize) -> Msg {
+    fn listed(key: kv::Key, accepted: Ballot, times: usize) -> Message {
         compared(Slice::default(), vec![Listed { key, accepted, is_live: true }; times], None)
     }
 
@@ -234,9 +251,14 @@ mod tests {
                 compared(slice(), vec![], None),
                 compared(Slice::default(), vec![], Some((1, key()))),
                 given(Some((1, key())), vec![], Floors::default()),
-                Msg::Want(Want { epoch: 1, keys: vec![], then: Some(slice()) }),
-                Msg::Copies(Copies { epoch: 1, rows: vec![], rest: vec![key()], then: None }),
-                Msg::Copies(Copies { epoch: 1, rows: vec![], rest: vec![], then: Some(slice()) }),
+                Message::Want(Want { epoch: 1, keys: vec![], then: Some(slice()) }),
+                Message::Copies(Copies { epoch: 1, rows: vec![], rest: vec![key()], then: None }),
+                Message::Copies(Copies {
+                    epoch: 1,
+                    rows: vec![],
+                    rest: vec![],
+                    then: Some(slice()),
+                }),
             ]);
             for msg in msgs {
                 assert_eq!(is_believable(&msg), is_believed, "{msg:?}");
@@ -255,7 +277,13 @@ mod tests {
                 msgs.extend(carrying("k".into(), ballot, content.clone()));
                 msgs.extend([
                     given(None, vec![], Floors { ballot, version }),
-                    Msg::Promise(Promise { id, ballot, accepted: ballot, voted: true, content }),
+                    Message::Promise(Promise {
+                        id,
+                        ballot,
+                        accepted: ballot,
+                        voted: true,
+                        content,
+                    }),
                 ]);
             }
             for msg in msgs {

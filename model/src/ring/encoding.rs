@@ -1,13 +1,11 @@
-//! Encodes newer ring messages as special values of the frozen wire types, and decodes them.
+//! Encodes newer values in the types that fix a ring's bytes on the wire, and decodes them.
 //!
-//! [`Msg`], [`Report`] and [`Listed`] fix the bytes on the wire. Some of their values have a second
-//! meaning, and only this module knows which. Batches and values with a deadline are encoded in
-//! `kv/batch.rs` and `kv/annotated.rs`.
+//! Some values of [`Report`] and [`Listed`] have a second meaning, and only this module knows
+//! which. Batches and values with a deadline are encoded in `kv/batch.rs` and `kv/annotated.rs`.
 
-use super::msg::{Behind, Scan};
-use super::{Ballot, Listed, Msg, Report};
-use crate::coordinator::{self, msg::Ask};
-use crate::encoding::{CHANGE_COORDINATORS, Route, prints_decoded};
+use super::{Ballot, Listed, Report};
+pub use crate::compat::ring::encoding::Message;
+use crate::encoding::{CHANGE_COORDINATORS, prints_decoded};
 use crate::kv::{self, Outcome};
 use stateright::actor::Id;
 use std::collections::BTreeSet;
@@ -16,46 +14,6 @@ use std::fmt::{self, Debug, Formatter};
 /// The sentinel in [`RepairCursor::again`](super::RepairCursor::again) that marks a repair round as
 /// running at the slow pace.
 pub(super) const SLOW_PACE: u8 = u8::MAX;
-
-/// The messages that have no [`Msg`] variant of their own, and are encoded as a special case of
-/// another variant.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Message {
-    /// A node asks its in-process client to rewrite a key's current value under a new ballot.
-    Rewrite { epoch: u64, key: kv::Key },
-    /// Checks that a node is alive. It is encoded as a scan past the last key, so the answer is
-    /// short.
-    Ping { epoch: u64 },
-    /// Wakes a node's actor without any effect. It is encoded as a request for a view that cannot
-    /// exist.
-    Wake,
-}
-
-impl Message {
-    /// Decodes `msg` for the given kind of receiver. Returns `None` for an ordinary message.
-    pub fn decode(msg: &Msg, route: Route) -> Option<Self> {
-        match *msg {
-            Msg::Behind(Behind { epoch, ref key }) if route == Route::ToClient => {
-                Some(Self::Rewrite { epoch, key: key.clone() })
-            }
-            Msg::Scan(Scan { epoch, ticket: u64::MAX, .. }) => Some(Self::Ping { epoch }),
-            Msg::Views(coordinator::Msg::Ask(Ask { epoch: u64::MAX })) => Some(Self::Wake),
-            _ => None,
-        }
-    }
-
-    /// Returns the `Msg` to send.
-    pub fn encode(self) -> Msg {
-        match self {
-            Self::Rewrite { epoch, key } => Msg::Behind(Behind { epoch, key }),
-            Self::Ping { epoch } => {
-                let after = Some((u64::MAX, kv::Key::from("")));
-                Msg::Scan(Scan { epoch, ticket: u64::MAX, after, limit: 1 })
-            }
-            Self::Wake => Msg::Views(coordinator::Msg::Ask(Ask { epoch: u64::MAX })),
-        }
-    }
-}
 
 /// A decoded [`Report`]. Undocumented variants match the `Report` variant of the same name.
 #[derive(Clone, Copy, Debug)]
@@ -156,15 +114,6 @@ impl Debug for Report {
 mod tests {
     use super::*;
     use crate::encoding::print_decoded;
-
-    #[test]
-    fn a_message_is_decoded_as_it_was_meant() {
-        let rewrite = Message::Rewrite { epoch: 5, key: "x".into() };
-        assert_eq!(Message::decode(&rewrite.clone().encode(), Route::ToPeer), None);
-        for meaning in [rewrite, Message::Ping { epoch: 5 }, Message::Wake] {
-            assert_eq!(Message::decode(&meaning.clone().encode(), Route::ToClient), Some(meaning));
-        }
-    }
 
     #[test]
     fn a_change_of_coordinators_travels_as_a_reform() {

@@ -3,25 +3,30 @@
 //! All attempts of an operation come from one gateway, so it knows the smallest version that any of
 //! them saw. Sessions work as in the chain's gateway. A *lane* is a request slot with one operation
 //! at a time. The gateway persists a restart counter, and announces each startup with
-//! [`Msg::Opened`]; operations that were in flight then have an unknown outcome.
+//! [`Message::Opened`]; operations that were in flight then have an unknown outcome.
 //!
 //! A message that got no answer is sent again as it is; only a refusal begins a new attempt. So
 //! ballots rise with contention, not with loss. The resend timeout is longer for large values,
 //! since each resend costs the replicas as much as the first message.
 //!
-//! See `gateway/rider.rs` for how a write skips its `Prepare`, and `gateway/batches.rs` for how
-//! batches of commands are executed.
+//! In `gateway/`, `rider` lets a write skip its `Prepare`, and `batches` executes batches of
+//! commands. `groups` makes writes share their messages, and `absent` has the rule for new keys.
 
+pub(crate) mod absent;
 mod batches;
+pub(crate) mod groups;
 mod mutants;
 pub(super) mod rider;
 
 pub use rider::PiggybackedPrepare;
 
 use super::bounds::is_believable;
+use super::limits::Limits;
 use super::node::install;
 use super::place::position;
-use super::{Ballot, Content, Key, Machine, Msg, RingActor, RingState, Row, Timeouts, Timer, View};
+use super::{
+    Actor, ActorState, Ballot, Content, Key, Machine, Message, Row, Timeouts, Timer, View,
+};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::kv::{self, Op, OpId, Outcome, Refusal, Value};
@@ -45,7 +50,7 @@ pub(super) const STRIDE: u64 = 1 << 16;
 /// The number of payload bytes that adds one base timeout to the resend timeout.
 const BYTES_PER_TIMEOUT: usize = 128 << 10;
 
-/// The configuration of a ring's gateway actor. Its state is a [`GatewayState`].
+/// The configuration of a ring's gateway actor. Its state is a [`ProposerState`].
 #[derive(Clone, Debug)]
 pub struct Gateway<S, M = Intact> {
     clients: Vec<Id>,
@@ -53,6 +58,15 @@ pub struct Gateway<S, M = Intact> {
     attempts: Option<u32>,
     timeouts: Timeouts,
     machine: Option<&'static dyn Machine>,
+    /// The replica in the gateway's own process.
+    own: Option<Id>,
+    /// The feature level with which the gateway starts.
+    level: u32,
+    /// Whether a refusal raises the ballot counter even if its attempt has ended.
+    pub(super) heeds_late_refusals: bool,
+    /// Whether the write of an absent key waits for the promises of all replicas.
+    pub(super) awaits_promises: bool,
+    limits: Limits,
     mechanisms: M,
     rules: Rules,
     store: PhantomData<S>,
@@ -62,7 +76,8 @@ impl_keeps!(Gateway<S, M>, rules);
 
 /// The state of a ring's gateway.
 #[derive(Clone, Debug, Hash, PartialEq)]
-pub struct GatewayState<S> {
+#[non_exhaustive]
+pub struct ProposerState<S> {
     /// Durable state: the incarnation and the view. Invariant: equal to what was last saved, after
     /// every handler.
     pub store: S,
@@ -78,6 +93,10 @@ pub struct GatewayState<S> {
     /// The piggybacked prepare of each recently written key. Not saved. Invariant:
     /// [`Timer::Forget`] is set while this is not empty.
     pub kept: BTreeMap<kv::Key, PiggybackedPrepare>,
+    /// The feature level that the gateway's process has stored. Invariant: only grows.
+    pub level: u32,
+    /// The replicas whose promises the writes of absent keys do not wait for. Not saved.
+    pub late: BTreeSet<Id>,
 }
 
 /// A gateway's request slot (a *lane*), which holds one operation at a time.
@@ -169,6 +188,36 @@ impl<S: Store<Key, Row>> Gateway<S> {
     }
 }
 
+impl<S, M> Gateway<S, M> {
+    /// Sets the replica in the gateway's own process, which a group of writes asks first.
+    pub fn beside(self, replica: Id) -> Self {
+        Gateway { own: Some(replica), ..self }
+    }
+
+    /// Returns the replica that [`beside`](Self::beside) has set.
+    pub fn replica(&self) -> Option<Id> {
+        self.own
+    }
+
+    /// Sets the feature level with which the gateway starts, in place of 1. A process that can run
+    /// beside earlier releases sends [`Message::Level`] instead.
+    pub fn at_level(self, level: u32) -> Self {
+        Gateway { level, ..self }
+    }
+
+    pub(crate) fn ignoring_late_refusals(self) -> Self {
+        Gateway { heeds_late_refusals: false, ..self }
+    }
+
+    pub(crate) fn awaiting_only_a_quorum(self) -> Self {
+        Gateway { awaits_promises: false, ..self }
+    }
+
+    pub(crate) fn limited(self, limits: Limits) -> Self {
+        Gateway { limits, ..self }
+    }
+}
+
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Creates a gateway with the given mechanisms, and an optional limit on attempts per
     /// operation.
@@ -179,8 +228,21 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         timeouts: Timeouts,
         mechanisms: M,
     ) -> Self {
-        let (machine, rules, store) = (None, Rules::default(), PhantomData);
-        Gateway { clients, recent, attempts, timeouts, machine, mechanisms, rules, store }
+        Gateway {
+            clients,
+            recent,
+            attempts,
+            timeouts,
+            machine: None,
+            own: None,
+            level: 1,
+            heeds_late_refusals: true,
+            awaits_promises: true,
+            limits: Limits::default(),
+            mechanisms,
+            rules: Rules::default(),
+            store: PhantomData,
+        }
     }
 
     /// Returns the number of operations that a register remembers, and the machine for batches.
@@ -194,69 +256,90 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     pub(super) fn on_start(
         &self,
         storage: &Option<S>,
-        out: &mut Out<RingActor<S, M>>,
-    ) -> RingState<S> {
+        out: &mut Out<Actor<S, M>>,
+    ) -> ActorState<S> {
         let Some(mut store) = storage.clone() else {
-            return RingState::Stopped;
+            return ActorState::Stopped;
         };
         let (Some(Row::Incarnation(started)), Some(Row::View(view))) =
             (store.get(&Key::Started), store.get(&Key::View))
         else {
-            return RingState::Stopped;
+            return ActorState::Stopped;
         };
         let incarnation = started + 1;
         store.put(Key::Started, Row::Incarnation(incarnation));
         out.save(store.clone());
-        out.broadcast(&self.clients, &Msg::Opened(Opened { incarnation }));
+        out.broadcast(&self.clients, &Message::Opened(Opened { incarnation }));
         if !view.coordinators.is_empty() {
             out.set_timer(Timer::Follow, self.timeouts.follow.clone());
         }
-        let (lanes, kept) = (BTreeMap::new(), BTreeMap::new());
-        RingState::Gateway(GatewayState { store, incarnation, view, n: 0, lanes, kept })
+        ActorState::Gateway(ProposerState {
+            store,
+            incarnation,
+            view,
+            n: 0,
+            lanes: BTreeMap::new(),
+            kept: BTreeMap::new(),
+            level: self.level,
+            late: BTreeSet::new(),
+        })
     }
 
-    pub(crate) fn on_msg(
+    pub(super) fn on_msg(
         &self,
         id: Id,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, ProposerState<S>>,
         src: Id,
-        msg: Msg,
-        out: &mut Out<RingActor<S, M>>,
+        msg: Message,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if !is_believable(&msg) {
             return;
         }
         match msg {
-            Msg::Invoke(invoke) => {
+            Message::Invoke(invoke) => {
                 if self.clients.contains(&src) && invoke.id.gateway == id {
                     self.on_invoke(state, src, invoke, out);
                 }
             }
-            Msg::Vote(vote) => self.on_vote(id, state, src, vote, out),
-            Msg::Promise(promise) => self.on_promise(state, src, promise, out),
-            Msg::Accepted(accepted) => self.on_accepted(state, src, accepted, out),
-            Msg::Refuse(refuse) => self.on_refuse(id, state, refuse, out),
-            Msg::Outbid(outbid) => self.on_outbid(state, outbid),
-            Msg::Views(msg) => self.on_views(id, state, src, msg, out),
+            Message::Vote(vote) => self.on_vote(id, state, src, vote, out),
+            Message::Promise(promise) => self.on_promise(state, src, promise, out),
+            Message::Accepted(accepted) => self.on_accepted(state, src, accepted, out),
+            Message::Refuse(refuse) => self.on_refuse(id, state, refuse, out),
+            Message::Outbid(outbid) => self.on_outbid(state, outbid),
+            Message::Views(msg) => self.on_views(id, state, src, msg, out),
+            Message::InvokeKeys(invokes) => self.on_invoke_keys(id, state, src, invokes, out),
+            Message::PromiseKeys(answer) => self.on_promise_keys(id, state, src, answer, out),
+            Message::AcceptedKeys(votes) => self.on_accepted_keys(id, state, src, votes, out),
+            Message::Level(level) => self.on_level(state, level),
             // Gateways ignore these messages, which are meant for other actors.
-            Msg::Opened(_)
-            | Msg::Return(_)
-            | Msg::Read(_)
-            | Msg::Prepare(_)
-            | Msg::Accept(_)
-            | Msg::Sweep(_)
-            | Msg::Held(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Belong(_)
-            | Msg::Members(_)
-            | Msg::Compare(_)
-            | Msg::Compared(_)
-            | Msg::Want(_)
-            | Msg::Copies(_)
-            | Msg::Behind(_) => {}
+            Message::Opened(_)
+            | Message::Return(_)
+            | Message::Read(_)
+            | Message::Prepare(_)
+            | Message::Accept(_)
+            | Message::Sweep(_)
+            | Message::Held(_)
+            | Message::Fetch(_)
+            | Message::Rows(_)
+            | Message::Scan(_)
+            | Message::Scanned(_)
+            | Message::Belong(_)
+            | Message::Members(_)
+            | Message::Compare(_)
+            | Message::Compared(_)
+            | Message::Want(_)
+            | Message::Copies(_)
+            | Message::Behind(_)
+            | Message::ReadKeys(_)
+            | Message::Votes(_)
+            | Message::PrepareKeys(_)
+            | Message::AcceptKeys(_)
+            | Message::Synced
+            | Message::Stopping
+            | Message::CompareNow
+            | Message::Rewrite(_)
+            | Message::Wake => {}
         }
     }
 
@@ -264,10 +347,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     fn on_views(
         &self,
         id: Id,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, ProposerState<S>>,
         src: Id,
         msg: coordinator::MsgOf<View>,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         match msg {
             coordinator::Msg::Install(install) => self.on_install(id, state, install, out),
@@ -280,10 +363,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Starts a client's operation, or refuses it if it exceeds the limits.
     fn on_invoke(
         &self,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, ProposerState<S>>,
         client: Id,
         Invoke { id, key, op }: Invoke,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if !state.takes(&id) {
             return;
@@ -292,7 +375,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         if let Err(refusal) = self.check(&key, &op) {
             state.lanes.insert(id.lane, RequestSlot { seq: id.seq, pending: None, read: None });
             let outcome = Outcome::Refused(refusal);
-            return out.send(client, Msg::Return(Return { id, outcome }));
+            return out.send(client, Message::Return(Return { id, outcome }));
         }
         let is_read = op.is_read();
         let phase = Phase::Waiting;
@@ -316,10 +399,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     fn on_vote(
         &self,
         gateway: Id,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, ProposerState<S>>,
         src: Id,
         vote: Vote,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Vote { epoch, id, accepted: ballot, .. } = vote;
         let Some(Pending { key, phase: Phase::Reading { votes }, .. }) = state.pending(&id) else {
@@ -367,11 +450,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// they are behind. Remembers the ballot, to check late votes too.
     fn note_read(
         &self,
-        state: &mut GatewayState<S>,
+        state: &mut ProposerState<S>,
         id: OpId,
         at: u64,
         ballot: Ballot,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some(RequestSlot { pending: Some(pending), read, .. }) = state.lanes.get_mut(&id.lane)
         else {
@@ -383,7 +466,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         let (epoch, key) = (state.view.epoch, &pending.key);
         for (node, _) in votes.iter().filter(|(_, (shown, ..))| *shown < ballot) {
-            out.send(*node, Msg::Behind(Behind { epoch, key: key.clone() }));
+            out.send(*node, Message::Behind(Behind { epoch, key: key.clone() }));
         }
         if votes.len() < state.view.replicas(at).len() {
             *read = Some((key.clone(), ballot));
@@ -393,35 +476,35 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Triggers read repair on a node whose late answer has a lower ballot than the finished read.
     fn on_late_vote(
         &self,
-        state: &GatewayState<S>,
+        state: &ProposerState<S>,
         src: Id,
         Vote { epoch, id, accepted: shown, .. }: Vote,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if let Some((key, ballot)) = state.last_read(&id)
             && epoch == state.view.epoch
             && shown < *ballot
             && state.view.is_replica(position(key), src)
         {
-            out.send(src, Msg::Behind(Behind { epoch, key: key.clone() }));
+            out.send(src, Message::Behind(Behind { epoch, key: key.clone() }));
         }
     }
 
-    /// Counts a promise, and proposes once a quorum has promised.
+    /// Counts a promise, and goes on once a quorum has promised.
     fn on_promise(
         &self,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, ProposerState<S>>,
         src: Id,
         Promise { id, ballot: of, accepted, voted, content }: Promise,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
+        absent::note_promise(state, src, id);
         match state.pending(&id) {
             Some(Pending { phase: Phase::Preparing { ballot, promised, .. }, .. })
                 if *ballot == of && !promised.contains(&src) => {}
             _ => return,
         }
         let state = state.to_mut();
-        let view = &state.view;
         let Some(pending) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Preparing { promised, accepted: highest, content: newest, agreed, .. } =
             &mut pending.phase
@@ -440,10 +523,21 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         if (rank(accepted), content.version) > (rank(*highest), newest.version) {
             (*highest, *newest) = (accepted, content);
         }
-        if self.is_quorum(view, position(&pending.key), |id| promised.contains(&id)) {
-            let (newest, is_chosen) = (std::mem::take(newest), *agreed);
-            self.propose(state, id, of, newest, is_chosen, out);
+        match self.awaited(state, id) {
+            None => {}
+            Some(replicas) if replicas.is_empty() => self.end_preparing(state, id, out),
+            Some(_) => out.set_timer(Timer::Resend(id.lane), absent::WAIT..absent::WAIT),
         }
+    }
+
+    /// Goes on with the content that an attempt's promises show.
+    fn end_preparing(&self, state: &mut ProposerState<S>, id: OpId, out: &mut Out<Actor<S, M>>) {
+        let Some(pending) = in_flight(&mut state.lanes, &id) else { return };
+        let Phase::Preparing { ballot, ref mut content, agreed, .. } = pending.phase else {
+            return;
+        };
+        let newest = std::mem::take(content);
+        self.propose(state, id, ballot, newest, agreed, out);
     }
 
     /// Applies the operation to `newest`, the content that a quorum's promises show, and proposes
@@ -451,12 +545,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// known.
     fn propose(
         &self,
-        state: &mut GatewayState<S>,
+        state: &mut ProposerState<S>,
         id: OpId,
         ballot: Ballot,
         newest: Content,
         is_chosen: bool,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some(pending) = state.pending_mut(&id) else { return };
         let found = self.recall(pending, id, &newest);
@@ -510,10 +604,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Counts an acceptance. With a quorum the content is chosen, and the operation ends.
     fn on_accepted(
         &self,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, ProposerState<S>>,
         src: Id,
         Accepted { id, ballot: of }: Accepted,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         match state.pending(&id) {
             Some(Pending { phase: Phase::Accepting { ballot, accepted, .. }, .. })
@@ -538,13 +632,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// that the competitor may use meanwhile. A write that began with a piggybacked promise skips
     /// those ballots without waiting, because it is already proposed, and further competing writes
     /// could make its outcome unknown.
+    ///
+    /// The gateway skips the refused ballots even if the attempt has ended. The refusals of a distant
+    /// replica are all late, and it would otherwise take no write below its fence.
     fn on_refuse(
         &self,
         gateway: Id,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, ProposerState<S>>,
         Refuse { id, ballot: of, promised }: Refuse,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
+        if self.heeds_late_refusals && state.n < promised.n {
+            state.to_mut().n = promised.n;
+        }
         let Some(pending) = state.pending(&id) else { return };
         let (is_first, leap) = match &pending.phase {
             Phase::Preparing { ballot, .. } if *ballot == of && pending.attempts == 1 => (true, 0),
@@ -576,9 +676,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     fn on_install(
         &self,
         gateway: Id,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, ProposerState<S>>,
         Install { view }: Install<View>,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if view.epoch <= state.view.epoch {
             return;
@@ -607,18 +707,18 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     }
 
     /// Sends the view to an actor that has an older one.
-    fn on_ask(&self, state: &GatewayState<S>, src: Id, ask: Ask, out: &mut Out<RingActor<S, M>>) {
+    fn on_ask(&self, state: &ProposerState<S>, src: Id, ask: Ask, out: &mut Out<Actor<S, M>>) {
         if ask.epoch < state.view.epoch {
             out.send(src, install(&state.view));
         }
     }
 
-    pub(crate) fn on_timeout(
+    pub(super) fn on_timeout(
         &self,
         id: Id,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, ProposerState<S>>,
         timer: &Timer,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         match timer {
             Timer::Resend(lane) => self.on_resend(id, state, *lane, out),
@@ -645,24 +745,32 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     }
 
     /// Polls the coordinators for a newer view.
-    fn on_follow(&self, state: &GatewayState<S>, out: &mut Out<RingActor<S, M>>) {
+    fn on_follow(&self, state: &ProposerState<S>, out: &mut Out<Actor<S, M>>) {
         let epoch = state.view.epoch;
-        out.broadcast(&state.view.coordinators, &Msg::Views(coordinator::Msg::Ask(Ask { epoch })));
+        out.broadcast(
+            &state.view.coordinators,
+            &Message::Views(coordinator::Msg::Ask(Ask { epoch })),
+        );
         out.set_timer(Timer::Follow, self.timeouts.follow.clone());
     }
 
     /// Resends an unanswered request. If a quorum has answered a read but disagrees, starts a Paxos
-    /// round instead of waiting for the other replicas.
+    /// round instead of waiting for the other replicas. If a quorum has promised, ends the wait for
+    /// the others too.
     fn on_resend(
         &self,
         gateway: Id,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, ProposerState<S>>,
         number: u32,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some(RequestSlot { seq, pending: Some(pending), .. }) = state.lanes.get(&number) else {
             return;
         };
+        let id = state.op_id(gateway, number, *seq);
+        if let Some(replicas) = self.awaited(state, id) {
+            return self.stop_awaiting(gateway, state.to_mut(), replicas, out);
+        }
         let at = position(&pending.key);
         match &pending.phase {
             _ if !self.keeps(Mechanism::AsksAgain) => {}
@@ -675,7 +783,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             }
             Phase::Waiting => {}
             Phase::Reading { .. } | Phase::Preparing { .. } | Phase::Accepting { .. } => {
-                self.ask(state, state.op_id(gateway, number, *seq), out)
+                self.ask(state, id, out)
             }
         }
     }
@@ -685,9 +793,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     fn on_deadline(
         &self,
         gateway: Id,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, ProposerState<S>>,
         number: u32,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some(RequestSlot { seq, pending: Some(pending), .. }) = state.lanes.get(&number) else {
             return;
@@ -702,7 +810,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     }
 
     /// Starts a read by asking all replicas of its key for their votes.
-    fn read(&self, state: &mut GatewayState<S>, id: OpId, out: &mut Out<RingActor<S, M>>) {
+    fn read(&self, state: &mut ProposerState<S>, id: OpId, out: &mut Out<Actor<S, M>>) {
         if let Some(pending) = state.pending_mut(&id) {
             pending.phase = Phase::Reading { votes: BTreeMap::new() };
         }
@@ -713,9 +821,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     fn attempt(
         &self,
         gateway: Id,
-        state: &mut GatewayState<S>,
+        state: &mut ProposerState<S>,
         number: u32,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let (n, incarnation, epoch) = (state.n + 1, state.incarnation, state.view.epoch);
         let Some(lane) = state.lanes.get_mut(&number) else { return };
@@ -745,24 +853,24 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 
     /// Sends the current phase's request to the replicas that have not answered, and sets the
     /// resend timer.
-    pub(crate) fn ask(&self, state: &GatewayState<S>, id: OpId, out: &mut Out<RingActor<S, M>>) {
+    fn ask(&self, state: &ProposerState<S>, id: OpId, out: &mut Out<Actor<S, M>>) {
         let Some(pending) = state.pending(&id) else { return };
         let key = || pending.key.clone();
         let epoch = state.view.epoch;
         for node in state.view.replicas(position(&pending.key)) {
             let (answered, msg) = match &pending.phase {
                 Phase::Reading { votes } => {
-                    (votes.contains_key(&node), Msg::Read(Read { epoch, id, key: key() }))
+                    (votes.contains_key(&node), Message::Read(Read { epoch, id, key: key() }))
                 }
                 Phase::Preparing { ballot, promised, .. } => (
                     promised.contains(&node),
-                    Msg::Prepare(Prepare { id, key: key(), ballot: *ballot }),
+                    Message::Prepare(Prepare { id, key: key(), ballot: *ballot }),
                 ),
                 Phase::Accepting { ballot, accepted, content, rider, .. } => {
                     let (ballot, content, rider) = (*ballot, content.clone(), *rider);
                     (
                         accepted.contains(&node),
-                        Msg::Accept(Accept { id, key: key(), ballot, content, rider }),
+                        Message::Accept(Accept { id, key: key(), ballot, content, rider }),
                     )
                 }
                 Phase::Waiting => return,
@@ -794,17 +902,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// client.
     fn end(
         &self,
-        state: &mut GatewayState<S>,
+        state: &mut ProposerState<S>,
         id: OpId,
         outcome: Outcome,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some(lane) = state.lanes.get_mut(&id.lane) else { return };
         let Some(pending) = lane.pending.take() else { return };
         for timer in [Timer::Resend(id.lane), Timer::Backoff(id.lane), Timer::Deadline(id.lane)] {
             out.cancel_timer(timer);
         }
-        out.send(pending.client, Msg::Return(Return { id, outcome }));
+        out.send(pending.client, Message::Return(Return { id, outcome }));
     }
 
     fn may_attempt(&self, pending: &Pending) -> bool {
@@ -834,7 +942,7 @@ fn in_flight<'a>(lanes: &'a mut BTreeMap<u32, RequestSlot>, id: &OpId) -> Option
     lanes.get_mut(&id.lane)?.pending.as_mut()
 }
 
-impl<S> GatewayState<S> {
+impl<S> ProposerState<S> {
     /// Returns the operation with this id, if it is in flight.
     pub fn pending(&self, id: &OpId) -> Option<&Pending> {
         let lane = self.lanes.get(&id.lane).filter(|_| self.is_newest(id))?;
@@ -856,7 +964,7 @@ impl<S> GatewayState<S> {
     }
 }
 
-impl<S> Sessions for GatewayState<S> {
+impl<S> Sessions for ProposerState<S> {
     fn incarnation(&self) -> u32 {
         self.incarnation
     }

@@ -1,5 +1,4 @@
-//! Reads of many keys in one exchange with each replica. `group/writes.rs` has the same for writes,
-//! and [`Grouping`](crate::grouping::Grouping) is the actor that handles both.
+//! Reads of many keys in one exchange with each replica. `group/writes.rs` has the same for writes.
 //!
 //! Each key of a *group* is read by the rule of a [single read](super#one-read): its value is
 //! chosen and current if a majority of its replicas votes for one ballot. The keys only share their

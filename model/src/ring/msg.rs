@@ -1,12 +1,10 @@
-//! The messages of a ring.
+//! The contents of a ring's [messages](super::Message).
 
-use super::{Ballot, Content, Floors, Span, View, place};
-use crate::coordinator;
+use super::{Ballot, Content, Floors, Span, place};
+pub use crate::compat::ring::Msg;
 use crate::kv::{self, Op, OpId, Value};
-use crate::membership;
 pub use crate::session::{Opened, Return};
 use serde::{Deserialize, Serialize};
-use std::fmt::{self, Debug, Formatter};
 use std::hash::{Hash, Hasher};
 
 /// A register as it is sent in a fetch or a repair.
@@ -53,61 +51,6 @@ pub struct Digest {
     pub count: u64,
     /// Wrapping sum of the registers' hashes.
     pub sum: u64,
-}
-
-/// A message between a ring's actors. The [module's table](super) lists senders and receivers.
-#[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
-pub enum Msg {
-    /// A gateway has started. Its clients give up any operations that were in flight.
-    Opened(Opened),
-    /// A client submits an operation to its gateway.
-    Invoke(Invoke),
-    /// A gateway returns an operation's outcome to its client.
-    Return(Return),
-    /// A gateway asks a replica for its register of a key.
-    Read(Read),
-    /// A replica answers a `Read`.
-    Vote(Vote),
-    /// A gateway asks replicas to promise a ballot.
-    Prepare(Prepare),
-    /// A replica promises to accept no lower ballot.
-    Promise(Promise),
-    /// A gateway proposes a register's next content.
-    Accept(Accept),
-    /// A replica has accepted a proposal.
-    Accepted(Accepted),
-    /// A replica refuses a ballot, because it has promised a higher one.
-    Refuse(Refuse),
-    /// A node sends a tombstone that it wants to purge to the other replicas.
-    Sweep(Sweep),
-    /// A replica confirms that it holds a tombstone, or has purged it.
-    Held(Held),
-    /// A new replica asks an old replica for the registers in a token range.
-    Fetch(Fetch),
-    /// An old replica answers a `Fetch`.
-    Rows(Rows),
-    /// A client asks for a page of keys in ring order: see `node/list.rs`.
-    Scan(Scan),
-    /// A node answers a `Scan`.
-    Scanned(Scanned),
-    /// An operator tells a node to join the ring, or to leave it.
-    Belong(Belong),
-    /// A message about views: see [`coordinator`].
-    Views(coordinator::MsgOf<View>),
-    /// A message of the failure detector: see [`membership`].
-    Members(membership::Msg),
-    /// A node asks another replica to compare a range of registers: see `node/repair.rs`.
-    Compare(Compare),
-    /// A replica answers a `Compare`.
-    Compared(Compared),
-    /// A node asks another replica for registers that it has missed.
-    Want(Want),
-    /// A replica answers a `Want`.
-    Copies(Copies),
-    /// A gateway tells a replica that a read found its register out of date (read repair).
-    Behind(Behind),
-    /// A node tells a gateway that another gateway has superseded its piggybacked ballot.
-    Outbid(Outbid),
 }
 
 /// A client's request to its gateway, which answers with a [`Return`].
@@ -353,8 +296,8 @@ pub struct Copies {
     pub then: Option<Slice>,
 }
 
-/// A gateway's notice to a replica that the replica has missed a write. A node also sends this
-/// message to its in-process client, to request a rewrite of the key.
+/// A gateway's notice to a replica that the replica has missed a write. The released [`Msg`] also
+/// uses it for a [`Rewrite`](super::Message::Rewrite).
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Behind {
     /// The sender's epoch.
@@ -371,39 +314,6 @@ pub struct Outbid {
     pub key: kv::Key,
     /// The piggybacked ballot that was outbid.
     pub rider: Ballot,
-}
-
-impl Debug for Msg {
-    /// Prints only the payload, since its type has the variant's name.
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Msg::Opened(payload) => payload.fmt(f),
-            Msg::Invoke(payload) => payload.fmt(f),
-            Msg::Return(payload) => payload.fmt(f),
-            Msg::Read(payload) => payload.fmt(f),
-            Msg::Vote(payload) => payload.fmt(f),
-            Msg::Prepare(payload) => payload.fmt(f),
-            Msg::Promise(payload) => payload.fmt(f),
-            Msg::Accept(payload) => payload.fmt(f),
-            Msg::Accepted(payload) => payload.fmt(f),
-            Msg::Refuse(payload) => payload.fmt(f),
-            Msg::Sweep(payload) => payload.fmt(f),
-            Msg::Held(payload) => payload.fmt(f),
-            Msg::Fetch(payload) => payload.fmt(f),
-            Msg::Rows(payload) => payload.fmt(f),
-            Msg::Scan(payload) => payload.fmt(f),
-            Msg::Scanned(payload) => payload.fmt(f),
-            Msg::Belong(payload) => payload.fmt(f),
-            Msg::Views(inner) => f.debug_tuple("Views").field(inner).finish(),
-            Msg::Members(inner) => f.debug_tuple("Members").field(inner).finish(),
-            Msg::Compare(payload) => payload.fmt(f),
-            Msg::Compared(payload) => payload.fmt(f),
-            Msg::Want(payload) => payload.fmt(f),
-            Msg::Copies(payload) => payload.fmt(f),
-            Msg::Behind(payload) => payload.fmt(f),
-            Msg::Outbid(payload) => payload.fmt(f),
-        }
-    }
 }
 
 impl Hash for Accept {

@@ -3,9 +3,10 @@
 //! Each handler checks its guards first, and saves before it answers. In `node/`, `fetch` copies
 //! ranges to a new replica, `sweep` purges tombstones, and `list` lists keys. `repair` and
 //! `rewrite` restore missed writes, and `rescue` reads the data of a lone survivor. `memory`
-//! keeps promises without saving them.
+//! keeps promises without saving them, and `groups` answers the messages of several keys.
 
 mod fetch;
+mod groups;
 mod list;
 pub(super) mod memory;
 mod mutants;
@@ -18,9 +19,11 @@ pub use fetch::SPANS;
 
 use super::bounds::is_believable;
 use super::group::KeyVote;
+use super::limits::Limits;
 use super::place::position;
+use super::wire::GROUPS;
 use super::{
-    Ballot, Floors, Key, Msg, Register, Report, RingActor, RingState, Row, Timeouts, Timer,
+    Actor, ActorState, Ballot, Floors, Key, Message, Register, Report, Row, Timeouts, Timer,
     Transfer, View,
 };
 use crate::coordinator;
@@ -33,13 +36,14 @@ use crate::ring::msg::{
 };
 use crate::store::Store;
 use memory::{Memory, Rule::AcceptFenced};
-use stateright::actor::{Id, Out};
+use stateright::actor::{Command, Id, Out};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
 use std::ops::Bound;
 
-/// The configuration of a ring's replica actor. Its state is a [`NodeState`].
+/// The configuration of a ring's replica actor. Its state is an [`AcceptorState`].
 #[derive(Clone, Debug)]
 pub struct Node<S, M = Intact> {
     recent: usize,
@@ -49,16 +53,24 @@ pub struct Node<S, M = Intact> {
     /// The in-process client that rewrites keys that cannot be repaired or purged: see
     /// `node/rewrite.rs`.
     rewriter: Option<Id>,
+    /// The feature level with which the node starts.
+    level: u32,
+    /// Whether promises may stay in memory, once the feature level allows it.
+    pub(super) has_memory: bool,
+    limits: Limits,
     mechanisms: M,
     rules: Rules,
+    /// The rule of `memory` that a mutant lacks.
+    without: Option<memory::Rule>,
     store: PhantomData<S>,
 }
 
 impl_keeps!(Node<S, M>, rules);
 
 /// The state of a ring's replica.
-#[derive(Clone, Debug, Hash, PartialEq)]
-pub struct NodeState<S> {
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct AcceptorState<S> {
     /// The durable state. Invariant: equal to what was last saved, after every handler.
     pub store: S,
     /// The installed view. Mirrors the store. Invariant: its epoch never decreases.
@@ -76,6 +88,20 @@ pub struct NodeState<S> {
     pub unswept: Option<Key>,
     /// The position of the background repair. Not saved.
     pub walk: RepairCursor,
+    /// The promises that are not in the store, and what the node knows about its disk. Not saved.
+    pub memory: Memory,
+}
+
+impl<S: Hash> Hash for AcceptorState<S> {
+    /// Skips a memory that is not in use. Symmetry reduction picks states by their hashes, so this
+    /// keeps the field from affecting the state counts of models that save every promise.
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        let Self { store, view, floors, transfers, sweeping, unswept, walk, memory } = self;
+        (store, view, floors, transfers, sweeping, unswept, walk).hash(hasher);
+        if *memory != Memory::default() {
+            memory.hash(hasher);
+        }
+    }
 }
 
 /// The slice of the ring that a node is comparing with other replicas: see `node/repair.rs`.
@@ -119,12 +145,44 @@ impl<S> Node<S, Without> {
     }
 }
 
+impl<S, M> Node<S, M> {
+    /// Sets the feature level with which the node starts, in place of 1. A process that can run
+    /// beside earlier releases sends [`Message::Level`] instead.
+    pub fn at_level(self, level: u32) -> Self {
+        Node { level, ..self }
+    }
+
+    /// Makes the node save every promise, at any feature level.
+    pub(crate) fn without_memory(self) -> Self {
+        Node { has_memory: false, ..self }
+    }
+
+    pub(crate) fn limited(self, limits: Limits) -> Self {
+        Node { limits, ..self }
+    }
+
+    pub(crate) fn lacking(self, without: Option<memory::Rule>) -> Self {
+        Node { without, ..self }
+    }
+}
+
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// Creates a node with the given protocol mechanisms enabled. A mutant disables one of them.
     pub fn with(recent: usize, timeouts: Timeouts, mechanisms: M) -> Self {
-        let (spans, part_rows) = (fetch::SPANS, fetch::PART_ROWS);
-        let (rewriter, rules) = (None, Rules::default());
-        Node { recent, timeouts, spans, part_rows, rewriter, mechanisms, rules, store: PhantomData }
+        Node {
+            recent,
+            timeouts,
+            spans: fetch::SPANS,
+            part_rows: fetch::PART_ROWS,
+            rewriter: None,
+            level: 1,
+            has_memory: true,
+            limits: Limits::default(),
+            mechanisms,
+            rules: Rules::default(),
+            without: None,
+            store: PhantomData,
+        }
     }
 
     /// Sets the maximum number of token ranges that are fetched in parallel (at least 1).
@@ -150,15 +208,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         &self,
         id: Id,
         storage: &Option<S>,
-        out: &mut Out<RingActor<S, M>>,
-    ) -> RingState<S> {
+        out: &mut Out<Actor<S, M>>,
+    ) -> ActorState<S> {
         let Some(mut store) = storage.clone() else {
-            return RingState::Stopped;
+            return ActorState::Stopped;
         };
         let (Some(Row::View(view)), Some(Row::Floors(floors))) =
             (store.get(&Key::View), store.get(&Key::Floors))
         else {
-            return RingState::Stopped;
+            return ActorState::Stopped;
         };
         mutants::before_start(self, &mut store, out);
         let (first, last) = (Key::Transfer(0), Key::Transfer(u64::MAX));
@@ -167,9 +225,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             (Key::Transfer(upto), Row::Transfer(transfer)) => Some((upto, transfer)),
             _ => None,
         });
-        let transfers = transfers.collect();
-        let (sweeping, walk) = (BTreeMap::new(), RepairCursor::default());
-        let state = NodeState { store, view, floors, transfers, sweeping, unswept: None, walk };
+        let state = AcceptorState {
+            view,
+            floors,
+            transfers: transfers.collect(),
+            sweeping: BTreeMap::new(),
+            unswept: None,
+            walk: RepairCursor::default(),
+            memory: Memory::start(&store, self.allows_memory(self.level), self.without),
+            store,
+        };
         if !state.view.is_stable() && !state.view.fetches(id).is_empty() {
             out.set_timer(Timer::Fetch, self.timeouts.fetch.clone());
             self.fetch_on(id, &state, out);
@@ -183,69 +248,122 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if !state.view.coordinators.is_empty() {
             self.follow(id, &state, out);
         }
-        RingState::Node(state)
+        ActorState::Node(state)
     }
 
-    pub(crate) fn on_msg(
+    /// Handles a message, and keeps track of the saves that the disk does not have yet.
+    pub(super) fn receive(
         &self,
         id: Id,
-        (state, memory): (&mut Cow<'_, NodeState<S>>, &mut Memory),
+        state: &mut Cow<'_, AcceptorState<S>>,
         src: Id,
-        msg: Msg,
-        out: &mut Out<RingActor<S, M>>,
+        msg: Message,
+        out: &mut Out<Actor<S, M>>,
+    ) {
+        // These handlers note which registers they change.
+        let notes_saves =
+            matches!(msg, Message::Accept(_) | Message::AcceptKeys(_) | Message::PrepareKeys(_));
+        let earlier = out.len();
+        self.on_msg(id, state, src, msg, out);
+        if !notes_saves {
+            note_saves(state, &out[earlier..]);
+        }
+        await_sync(id, state, out);
+    }
+
+    /// Handles a timer in the same way.
+    pub(super) fn timeout(
+        &self,
+        id: Id,
+        state: &mut Cow<'_, AcceptorState<S>>,
+        timer: &Timer,
+        out: &mut Out<Actor<S, M>>,
+    ) {
+        let earlier = out.len();
+        self.on_timeout(id, state, timer, out);
+        note_saves(state, &out[earlier..]);
+        await_sync(id, state, out);
+    }
+
+    fn on_msg(
+        &self,
+        id: Id,
+        state: &mut Cow<'_, AcceptorState<S>>,
+        src: Id,
+        msg: Message,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if !is_believable(&msg) {
             return;
         }
-        if let Some(epoch) = self.other_epoch(state, &msg) {
-            let is_answer =
-                matches!(msg, Msg::Held(_) | Msg::Rows(_) | Msg::Compared(_) | Msg::Copies(_));
+        if let Some(epoch) = self.foreign_epoch(state, &msg) {
+            let is_answer = matches!(
+                msg,
+                Message::Held(_) | Message::Rows(_) | Message::Compared(_) | Message::Copies(_)
+            );
             return self.on_other_epoch(state, src, epoch, is_answer, out);
         }
         if uses_stored_promises(&msg, state.view.epoch) {
-            memory.write_back(state, out);
+            memory::write_back(state, out);
         }
         match msg {
-            Msg::Read(read) => self.on_read(id, state, src, read, out),
-            Msg::Prepare(prepare) => self.on_prepare(id, (state, memory), src, prepare, out),
-            Msg::Accept(accept) => self.on_accept(id, (state, memory), src, accept, out),
-            Msg::Sweep(sweep) => self.on_sweep(id, (state, memory), src, sweep, out),
-            Msg::Held(held) => self.on_held(id, (state, memory), src, held, out),
-            Msg::Belong(belong) => self.on_belong(id, state, belong, out),
-            Msg::Views(msg) => self.on_views(id, state, src, msg, out),
-            Msg::Fetch(fetch) => self.on_fetch(id, state, src, fetch, out),
-            Msg::Rows(rows) => self.on_rows(id, state, src, rows, out),
-            Msg::Scan(scan) => self.on_scan(id, (state, memory), src, scan, out),
-            Msg::Compare(compare) => self.on_compare(id, state, src, compare, out),
-            Msg::Compared(compared) => {
+            Message::Read(read) => self.on_read(id, state, src, read, out),
+            Message::Prepare(prepare) => self.on_prepare(id, state, src, prepare, out),
+            Message::Accept(accept) => self.on_accept(id, state, src, accept, out),
+            Message::Sweep(sweep) => self.on_sweep(id, state, src, sweep, out),
+            Message::Held(held) => self.on_held(id, state, src, held, out),
+            Message::Belong(belong) => self.on_belong(id, state, belong, out),
+            Message::Views(msg) => self.on_views(id, state, src, msg, out),
+            Message::Fetch(fetch) => self.on_fetch(id, state, src, fetch, out),
+            Message::Rows(rows) => self.on_rows(id, state, src, rows, out),
+            Message::Scan(scan) => self.on_scan(id, state, src, scan, out),
+            Message::Compare(compare) => self.on_compare(id, state, src, compare, out),
+            Message::Compared(compared) => {
                 self.rewrite_below_floor(state, &compared, out);
                 self.on_compared(id, state, src, compared, out);
             }
-            Msg::Want(want) => self.on_want(id, state, src, want, out),
-            Msg::Copies(copies) => self.on_copies(id, state, src, copies, out),
-            Msg::Behind(behind) => self.on_behind(id, state, behind, out),
+            Message::Want(want) => self.on_want(id, state, src, want, out),
+            Message::Copies(copies) => self.on_copies(id, state, src, copies, out),
+            Message::Behind(behind) => self.on_behind(id, state, behind, out),
+            Message::ReadKeys(read) => self.on_read_keys(id, state, src, read, out),
+            Message::PrepareKeys(prepares) => self.on_prepare_keys(id, state, src, prepares, out),
+            Message::AcceptKeys(accepts) => self.on_accept_keys(id, state, src, accepts, out),
+            Message::Synced => self.on_synced(id, state, src),
+            Message::Level(level) => self.on_level(state, level),
+            Message::Stopping => self.on_stopping(state, out),
+            Message::CompareNow => self.on_compare_now(out),
+            Message::Wake => {}
             // Nodes ignore these messages, which are meant for other actors.
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Vote(_)
-            | Msg::Promise(_)
-            | Msg::Accepted(_)
-            | Msg::Refuse(_)
-            | Msg::Scanned(_)
-            | Msg::Members(_)
-            | Msg::Outbid(_) => {}
+            Message::Opened(_)
+            | Message::Invoke(_)
+            | Message::Return(_)
+            | Message::Vote(_)
+            | Message::Promise(_)
+            | Message::Accepted(_)
+            | Message::Refuse(_)
+            | Message::Scanned(_)
+            | Message::Members(_)
+            | Message::Outbid(_)
+            | Message::Votes(_)
+            | Message::InvokeKeys(_)
+            | Message::PromiseKeys(_)
+            | Message::AcceptedKeys(_)
+            | Message::Rewrite(_) => {}
         }
+    }
+
+    fn allows_memory(&self, level: u32) -> bool {
+        self.has_memory && level >= GROUPS
     }
 
     /// Handles a new view, or a request for the current one.
     fn on_views(
         &self,
         id: Id,
-        state: &mut Cow<'_, NodeState<S>>,
+        state: &mut Cow<'_, AcceptorState<S>>,
         src: Id,
         msg: coordinator::MsgOf<View>,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         match msg {
             coordinator::Msg::Install(install) => self.on_install(id, state, install, out),
@@ -256,8 +374,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     }
 
     /// Returns a message's epoch, if the message is valid only in an epoch other than the node's.
-    #[doc(hidden)]
-    pub fn other_epoch(&self, state: &NodeState<S>, msg: &Msg) -> Option<u64> {
+    pub(crate) fn foreign_epoch(&self, state: &AcceptorState<S>, msg: &Message) -> Option<u64> {
         let epoch = epoch_of(msg)?;
         (epoch != state.view.epoch && self.keeps(Mechanism::RingEpochCheck)).then_some(epoch)
     }
@@ -266,11 +383,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// sender that is ahead for its view.
     fn on_other_epoch(
         &self,
-        state: &NodeState<S>,
+        state: &AcceptorState<S>,
         src: Id,
         epoch: u64,
         is_answer: bool,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if epoch < state.view.epoch {
             if !is_answer {
@@ -278,7 +395,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             }
         } else {
             let epoch = state.view.epoch;
-            out.send(src, Msg::Views(coordinator::Msg::Ask(Ask { epoch })));
+            out.send(src, Message::Views(coordinator::Msg::Ask(Ask { epoch })));
         }
     }
 
@@ -287,18 +404,18 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     fn on_read(
         &self,
         id: Id,
-        state: &NodeState<S>,
+        state: &AcceptorState<S>,
         src: Id,
         Read { epoch, id: op_id, key }: Read,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if let Some(KeyVote { accepted, voted, value }) = self.vote(id, state, &key) {
-            out.send(src, Msg::Vote(Vote { epoch, id: op_id, accepted, voted, value }));
+            out.send(src, Message::Vote(Vote { epoch, id: op_id, accepted, voted, value }));
         }
     }
 
     /// Returns what a read sees of a key, if this node serves it.
-    pub(crate) fn vote(&self, id: Id, state: &NodeState<S>, key: &kv::Key) -> Option<KeyVote> {
+    pub(crate) fn vote(&self, id: Id, state: &AcceptorState<S>, key: &kv::Key) -> Option<KeyVote> {
         let at = position(key);
         if !self.serves(id, state, at) {
             return None;
@@ -312,19 +429,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     fn on_prepare(
         &self,
         id: Id,
-        (state, memory): (&mut Cow<'_, NodeState<S>>, &mut Memory),
+        state: &mut Cow<'_, AcceptorState<S>>,
         src: Id,
         Prepare { id: op_id, key, ballot }: Prepare,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let at = position(&key);
         if !self.serves(id, state, at) {
             return;
         }
-        let (register, is_missing) = memory.find(state, at, &key);
-        let bound = memory.bound(&register, AcceptFenced);
+        let (register, is_missing) = state.find_promised(at, &key);
+        let bound = state.memory.bound(&register, AcceptFenced);
         if let Some(promised) = self.outranks(bound, is_missing, ballot) {
-            return out.send(src, Msg::Refuse(Refuse { id: op_id, ballot, promised }));
+            return out.send(src, Message::Refuse(Refuse { id: op_id, ballot, promised }));
         }
         let Register { accepted, voted, ref content, .. } = *register;
         let voted = voted || !self.keeps(Mechanism::CopyIsNoVote);
@@ -332,29 +449,29 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if register.promised != ballot {
             let outbid = self.timeouts.keep.and(register.outbid_by(ballot));
             let register = Register { promised: ballot, ..register.into_owned() };
-            memory.promise(state, (at, key.clone()), (register, is_missing), out);
+            self.promise(state.to_mut(), at, key.clone(), register, is_missing, out);
             if let Some(rider) = outbid {
-                out.send(rider.gateway, Msg::Outbid(Outbid { key, rider }));
+                out.send(rider.gateway, Message::Outbid(Outbid { key, rider }));
             }
         }
-        out.send(src, Msg::Promise(Promise { id: op_id, ballot, accepted, voted, content }));
+        out.send(src, Message::Promise(Promise { id: op_id, ballot, accepted, voted, content }));
     }
 
     /// Accepts a proposal and promises its piggybacked ballot, unless a higher one is promised.
     fn on_accept(
         &self,
         id: Id,
-        (state, memory): (&mut Cow<'_, NodeState<S>>, &mut Memory),
+        state: &mut Cow<'_, AcceptorState<S>>,
         src: Id,
         Accept { id: op_id, key, ballot, content, rider }: Accept,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let at = position(&key);
         if !self.serves(id, state, at) {
             return;
         }
-        let (register, is_missing) = memory.find(state, at, &key);
-        let accepted = Msg::Accepted(Accepted { id: op_id, ballot });
+        let (register, is_missing) = state.find_promised(at, &key);
+        let accepted = Message::Accepted(Accepted { id: op_id, ballot });
         let rider = rider.filter(|_| self.keeps(Mechanism::RiderPromised));
         let promised = register.promised.max(ballot).max(rider.unwrap_or(ballot));
         // Acknowledge a duplicate without saving. If the value was fetched from other replicas, the
@@ -363,15 +480,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if register.accepted == ballot && register.voted && register.promised == promised {
             return out.send(src, accepted);
         }
-        let higher = self.outranks(memory.bound(&register, AcceptFenced), is_missing, ballot);
+        let higher = self.outranks(state.memory.bound(&register, AcceptFenced), is_missing, ballot);
         if let Some(promised) = higher
             && (self.keeps(Mechanism::PromiseKept) || ballot < register.accepted)
         {
-            return out.send(src, Msg::Refuse(Refuse { id: op_id, ballot, promised }));
+            return out.send(src, Message::Refuse(Refuse { id: op_id, ballot, promised }));
         }
-        let (state, was_tombstone) = (state.to_mut(), register.is_tombstone());
+        let was_tombstone = register.is_tombstone();
+        let state = state.to_mut();
         let vote = Register { promised, accepted: ballot, voted: true, content };
-        memory.accept(at, &key);
+        state.memory.accept(at, &key, &self.limits);
         replace(&mut state.store, at, key, was_tombstone, vote);
         out.save(state.store.clone());
         out.send(src, accepted);
@@ -381,9 +499,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     fn on_install(
         &self,
         id: Id,
-        state: &mut Cow<'_, NodeState<S>>,
+        state: &mut Cow<'_, AcceptorState<S>>,
         Install { view }: Install<View>,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if view.epoch <= state.view.epoch {
             return;
@@ -404,7 +522,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     }
 
     /// Sends the view to an actor that has an older one.
-    fn on_ask(&self, state: &NodeState<S>, src: Id, ask: Ask, out: &mut Out<RingActor<S, M>>) {
+    fn on_ask(&self, state: &AcceptorState<S>, src: Id, ask: Ask, out: &mut Out<Actor<S, M>>) {
         if ask.epoch < state.view.epoch {
             out.send(src, install(&state.view));
         }
@@ -414,9 +532,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     fn on_belong(
         &self,
         id: Id,
-        state: &mut Cow<'_, NodeState<S>>,
+        state: &mut Cow<'_, AcceptorState<S>>,
         Belong { wanted }: Belong,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if state.is_wanted() == wanted {
             return;
@@ -430,10 +548,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// Polls the coordinators for a newer view, and asks them to add or remove this node if needed.
     /// Otherwise, a node that was ever told to join or leave sends a withdrawal each time, because
     /// its old request may still arrive late.
-    fn follow(&self, id: Id, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
+    fn follow(&self, id: Id, state: &AcceptorState<S>, out: &mut Out<Actor<S, M>>) {
         let View { epoch, old, new, coordinators, .. } = &state.view;
         let ask = Ask { epoch: *epoch };
-        out.broadcast(coordinators, &Msg::Views(coordinator::Msg::Ask(ask)));
+        out.broadcast(coordinators, &Message::Views(coordinator::Msg::Ask(ask)));
         let report = match state.wanted() {
             None | Some(true) if !new.has(id) => Some(Report::Join),
             // Ask even while being removed, since the next view might include this node again.
@@ -442,20 +560,20 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             Some(_) => self.keeps(Mechanism::WishTakenBack).then(|| state.stays(id)),
         };
         if let Some(report) = report {
-            out.broadcast(coordinators, &Msg::Views(coordinator::Msg::Report(report)));
+            out.broadcast(coordinators, &Message::Views(coordinator::Msg::Report(report)));
         }
         out.set_timer(Timer::Follow, self.timeouts.follow.clone());
     }
 
-    pub(crate) fn on_timeout(
+    fn on_timeout(
         &self,
         id: Id,
-        (state, memory): (&mut Cow<'_, NodeState<S>>, &mut Memory),
+        state: &mut Cow<'_, AcceptorState<S>>,
         timer: &Timer,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         match timer {
-            Timer::Sweep => self.on_sweep_timer(id, (state, memory), out),
+            Timer::Sweep => self.on_sweep_timer(id, state, out),
             Timer::Repair => self.on_repair_timer(id, state, out),
             Timer::Follow if self.keeps(Mechanism::NodesFollow) => {
                 self.follow(id, state, out);
@@ -479,7 +597,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 
     /// Tells whether this node answers gateways for a position: it is a replica in either ring, and
     /// is not still fetching that position.
-    fn serves(&self, id: Id, state: &NodeState<S>, at: u64) -> bool {
+    fn serves(&self, id: Id, state: &AcceptorState<S>, at: u64) -> bool {
         let is_fetching = |(upto, transfer): (&u64, &Transfer)| transfer.from <= at && at <= *upto;
         state.view.is_replica(at, id)
             && (!self.keeps(Mechanism::FetchThenVote) || !state.transfers.iter().any(is_fetching))
@@ -496,7 +614,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     }
 }
 
-impl<S: Store<Key, Row>> NodeState<S> {
+impl<S: Store<Key, Row>> AcceptorState<S> {
     /// Returns a key's register. For a missing key, returns an empty register with the ballot and
     /// the version in `self.floors`.
     pub fn register(&self, at: u64, key: &kv::Key) -> Register {
@@ -539,9 +657,31 @@ impl<S: Store<Key, Row>> NodeState<S> {
     }
 }
 
+/// Notes it if a step's commands save rows.
+fn note_saves<S: Clone>(
+    state: &mut Cow<'_, AcceptorState<S>>,
+    commands: &[Command<Message, Timer, (), S>],
+) {
+    if commands.iter().any(|command| matches!(command, Command::Save(_))) {
+        state.to_mut().memory.note_save();
+    }
+}
+
+/// Sends the node a `Synced`, if it has saves for which none is on its way.
+fn await_sync<S: Store<Key, Row>, M: Mechanisms>(
+    id: Id,
+    state: &mut Cow<'_, AcceptorState<S>>,
+    out: &mut Out<Actor<S, M>>,
+) {
+    if state.memory.awaits_sync() {
+        state.to_mut().memory.begin_sync();
+        out.send(id, Message::Synced);
+    }
+}
+
 /// Returns the message that announces a view.
-pub(super) fn install(view: &View) -> Msg {
-    Msg::Views(coordinator::Msg::Install(Install { view: view.clone() }))
+pub(super) fn install(view: &View) -> Message {
+    Message::Views(coordinator::Msg::Install(Install { view: view.clone() }))
 }
 
 /// Writes a register, and updates the index of tombstones.
@@ -579,29 +719,33 @@ fn forget_promises<S: Store<Key, Row>>(store: &mut S) {
 }
 
 /// Tells whether a message's handler reads promises from the store, or replaces registers there.
-fn uses_stored_promises(msg: &Msg, epoch: u64) -> bool {
+fn uses_stored_promises(msg: &Message, epoch: u64) -> bool {
     match msg {
-        Msg::Views(coordinator::Msg::Install(Install { view })) => epoch < view.epoch,
-        Msg::Sweep(_) | Msg::Held(_) | Msg::Rows(_) | Msg::Copies(_) | Msg::Scan(_) => true,
+        Message::Views(coordinator::Msg::Install(Install { view })) => epoch < view.epoch,
+        Message::Sweep(_)
+        | Message::Held(_)
+        | Message::Rows(_)
+        | Message::Copies(_)
+        | Message::Scan(_) => true,
         _ => false,
     }
 }
 
 /// Returns a message's epoch, if the message is valid in that epoch only.
-fn epoch_of(msg: &Msg) -> Option<u64> {
+fn epoch_of(msg: &Message) -> Option<u64> {
     match msg {
-        Msg::Read(Read { epoch, .. })
-        | Msg::Sweep(Sweep { epoch, .. })
-        | Msg::Held(Held { epoch, .. })
-        | Msg::Fetch(Fetch { epoch, .. })
-        | Msg::Rows(Rows { epoch, .. })
-        | Msg::Compare(Compare { epoch, .. })
-        | Msg::Compared(Compared { epoch, .. })
-        | Msg::Want(Want { epoch, .. })
-        | Msg::Copies(Copies { epoch, .. })
-        | Msg::Behind(Behind { epoch, .. })
-        | Msg::Scan(Scan { epoch, .. }) => Some(*epoch),
-        Msg::Prepare(Prepare { ballot, .. }) | Msg::Accept(Accept { ballot, .. }) => {
+        Message::Read(Read { epoch, .. })
+        | Message::Sweep(Sweep { epoch, .. })
+        | Message::Held(Held { epoch, .. })
+        | Message::Fetch(Fetch { epoch, .. })
+        | Message::Rows(Rows { epoch, .. })
+        | Message::Compare(Compare { epoch, .. })
+        | Message::Compared(Compared { epoch, .. })
+        | Message::Want(Want { epoch, .. })
+        | Message::Copies(Copies { epoch, .. })
+        | Message::Behind(Behind { epoch, .. })
+        | Message::Scan(Scan { epoch, .. }) => Some(*epoch),
+        Message::Prepare(Prepare { ballot, .. }) | Message::Accept(Accept { ballot, .. }) => {
             Some(ballot.epoch)
         }
         _ => None,

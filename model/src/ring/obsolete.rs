@@ -2,15 +2,17 @@
 
 use super::place::position;
 use super::{
-    Ballot, Gateway, GatewayState, Key, Msg, Node, NodeState, Oracle, OracleState, Phase, Report,
-    RingActor, RingState, Row, Script, ScriptState,
+    AcceptorState, Actor, ActorState, Ballot, Gateway, Key, Message, Node, Oracle, OracleState,
+    Phase, ProposerState, Report, Row, Script, ScriptState,
 };
 use crate::coordinator;
 use crate::coordinator::msg::Install;
 use crate::kv::{self, OpId};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::prune::Prune;
-use crate::ring::msg::{Accepted, Invoke, Opened, Promise, Refuse, Return, Scanned, Vote};
+use crate::ring::msg::{
+    Accepted, Copies, Invoke, Opened, Promise, Refuse, Return, Rows, Scanned, Vote,
+};
 use crate::session::Sessions;
 use crate::store::Store;
 use stateright::actor::Id;
@@ -20,73 +22,93 @@ use stateright::actor::Id;
 const ATTEMPTS: [Mechanism; 3] =
     [Mechanism::BallotPerAttempt, Mechanism::BallotIncarnation, Mechanism::RingEpochCheck];
 
-impl<S: Store<Key, Row>, M: Mechanisms> Prune for RingActor<S, M> {
-    fn is_obsolete(&self, id: Id, state: &RingState<S>, src: Id, msg: &Msg) -> bool {
+impl<S: Store<Key, Row>, M: Mechanisms> Prune for Actor<S, M> {
+    fn is_obsolete(&self, id: Id, state: &ActorState<S>, src: Id, msg: &Message) -> bool {
         match (self, state) {
-            (RingActor::Node(node), RingState::Node(state)) => {
-                node.is_obsolete(id, state, src, msg)
+            (Actor::Node(node), ActorState::Node(state)) => node.is_obsolete(id, state, src, msg),
+            (Actor::Gateway(gateway), ActorState::Gateway(state)) => {
+                gateway.is_obsolete(state, src, msg, true)
             }
-            (RingActor::Gateway(gateway), RingState::Gateway(state)) => {
-                gateway.is_obsolete(state, src, msg)
-            }
-            (RingActor::Coordinator(coordinator), RingState::Coordinator(state)) => {
-                let Msg::Views(msg) = msg else { return true };
+            (Actor::Coordinator(coordinator), ActorState::Coordinator(state)) => {
+                let Message::Views(msg) = msg else { return true };
                 coordinator.is_obsolete(state, msg)
             }
-            (RingActor::Member(member), RingState::Member(state)) => {
-                let Msg::Members(msg) = msg else { return true };
+            (Actor::Member(member), ActorState::Member(state)) => {
+                let Message::Members(msg) = msg else { return true };
                 member.is_obsolete(id, state, src, msg)
             }
-            (RingActor::Oracle(oracle), RingState::Oracle(state)) => {
+            (Actor::Oracle(oracle), ActorState::Oracle(state)) => {
                 oracle.is_obsolete(state, src, msg)
             }
-            (RingActor::Script(script), RingState::Script(state)) => script.is_obsolete(state, msg),
+            (Actor::Script(script), ActorState::Script(state)) => script.is_obsolete(state, msg),
             (
-                RingActor::Node(_)
-                | RingActor::Gateway(_)
-                | RingActor::Coordinator(_)
-                | RingActor::Member(_)
-                | RingActor::Oracle(_)
-                | RingActor::Script(_),
+                Actor::Node(_)
+                | Actor::Gateway(_)
+                | Actor::Coordinator(_)
+                | Actor::Member(_)
+                | Actor::Oracle(_)
+                | Actor::Script(_),
                 _, // the actor is down
             ) => false,
         }
     }
 }
 
+/// Works like [`Prune::is_obsolete`], for an actor that never restarts.
+pub fn is_obsolete_until_restart<S: Store<Key, Row>, M: Mechanisms>(
+    actor: &Actor<S, M>,
+    id: Id,
+    state: &ActorState<S>,
+    src: Id,
+    msg: &Message,
+) -> bool {
+    match (actor, state) {
+        (Actor::Gateway(gateway), ActorState::Gateway(state)) => {
+            gateway.is_obsolete(state, src, msg, false)
+        }
+        _ => actor.is_obsolete(id, state, src, msg),
+    }
+}
+
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// Tells whether a message can never affect this node. Its epoch, its fetch cursors and its
     /// accepted ballots only advance.
-    fn is_obsolete(&self, id: Id, state: &NodeState<S>, src: Id, msg: &Msg) -> bool {
+    fn is_obsolete(&self, id: Id, state: &AcceptorState<S>, src: Id, msg: &Message) -> bool {
         let epoch = state.view.epoch;
         let has = |mechanism| self.keeps(mechanism);
         let leaves_epochs = has(Mechanism::RingEpochCheck);
         let repairs = leaves_epochs && has(Mechanism::RepairNewer) && has(Mechanism::RepairFloor);
         let is_done = |key: &kv::Key, ballot: Ballot| is_stale_copy(id, state, src, key, ballot);
         match msg {
-            Msg::Views(coordinator::Msg::Install(Install { view })) => view.epoch <= epoch,
-            Msg::Held(held) => held.epoch < epoch && leaves_epochs,
-            Msg::Rows(rows) if rows.epoch == epoch => {
+            Message::Views(coordinator::Msg::Install(Install { view })) => view.epoch <= epoch,
+            Message::Held(held) => held.epoch < epoch && leaves_epochs,
+            // A node writes its promises to the store before it looks at copied registers.
+            Message::Rows(Rows { epoch: of, .. }) | Message::Copies(Copies { epoch: of, .. })
+                if *of == epoch && self.has_memory =>
+            {
+                false
+            }
+            Message::Rows(rows) if rows.epoch == epoch => {
                 let transfer = state.transfers.get(&rows.span.upto);
                 transfer.is_none_or(|transfer| {
                     transfer.done.contains(&src) || transfer.partly.get(&src) > rows.after.as_ref()
                 })
             }
-            Msg::Rows(rows) => rows.epoch < epoch && leaves_epochs,
-            Msg::Compared(compared) if compared.epoch == epoch => {
+            Message::Rows(rows) => rows.epoch < epoch && leaves_epochs,
+            Message::Compared(compared) if compared.epoch == epoch => {
                 let mut rows = compared.rows.iter().flatten();
                 repairs
                     && compared.looked.is_none()
                     && rows.all(|row| is_done(&row.key, row.accepted))
             }
-            Msg::Compared(compared) => compared.epoch < epoch && repairs,
-            Msg::Copies(copies) if copies.epoch == epoch => {
+            Message::Compared(compared) => compared.epoch < epoch && repairs,
+            Message::Copies(copies) if copies.epoch == epoch => {
                 repairs
                     && copies.then.is_none()
                     && copies.rest.is_empty()
                     && copies.rows.iter().all(|row| is_done(&row.key, row.accepted))
             }
-            Msg::Copies(copies) => copies.epoch < epoch && repairs,
+            Message::Copies(copies) => copies.epoch < epoch && repairs,
             _ => false,
         }
     }
@@ -98,7 +120,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 /// there.
 fn is_stale_copy<S: Store<Key, Row>>(
     id: Id,
-    state: &NodeState<S>,
+    state: &AcceptorState<S>,
     src: Id,
     key: &kv::Key,
     ballot: Ballot,
@@ -113,15 +135,42 @@ fn is_stale_copy<S: Store<Key, Row>>(
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Tells whether a message can never affect this gateway. Sequence numbers only grow, answers
     /// count only during their attempt, and a restart ends all earlier operations.
-    fn is_obsolete(&self, state: &GatewayState<S>, src: Id, msg: &Msg) -> bool {
+    fn is_obsolete(
+        &self,
+        state: &ProposerState<S>,
+        src: Id,
+        msg: &Message,
+        may_restart: bool,
+    ) -> bool {
         if !ATTEMPTS.iter().all(|mechanism| self.keeps(*mechanism)) {
             return false;
         }
         let is_past = |id: &OpId| state.has_come_to(id);
         let phase = |id: &OpId| state.pending(id).map(|pending| &pending.phase);
+        let is_needless_promise = |id: &OpId, of: &Ballot| {
+            let is_awaited = matches!(
+                phase(id),
+                Some(Phase::Preparing { ballot, promised, .. })
+                    if ballot == of && !promised.contains(&src)
+            );
+            // The promise would show that its sender is no longer late.
+            let is_news = self.awaits_promises && state.is_newest(id);
+            is_past(id) && !is_awaited && !is_news
+        };
+        let is_needless_vote = |Accepted { id, ballot: of }: &Accepted| {
+            is_past(id)
+                && match phase(id) {
+                    Some(Phase::Preparing { ballot, .. }) => ballot != of,
+                    Some(Phase::Accepting { ballot, accepted, .. }) => {
+                        ballot != of || accepted.contains(&src)
+                    }
+                    _ => true,
+                }
+        };
         match msg {
-            Msg::Invoke(Invoke { id, .. }) => is_past(id),
-            Msg::Vote(Vote { epoch, id, .. }) => {
+            Message::Invoke(Invoke { id, .. }) => is_past(id),
+            Message::InvokeKeys(invokes) => invokes.iter().all(|it| is_past(&it.id)),
+            Message::Vote(Vote { epoch, id, .. }) => {
                 *epoch < state.view.epoch
                     || (*epoch == state.view.epoch
                         && is_past(id)
@@ -131,35 +180,28 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                             Some(Phase::Reading { votes }) if !votes.contains_key(&src)
                         ))
             }
-            Msg::Promise(Promise { id, ballot: of, .. }) => {
-                is_past(id)
-                    && !matches!(
-                        phase(id),
-                        Some(Phase::Preparing { ballot, promised, .. })
-                            if ballot == of && !promised.contains(&src)
-                    )
+            Message::Promise(Promise { id, ballot, .. }) => is_needless_promise(id, ballot),
+            Message::PromiseKeys(answer) => {
+                answer.promises.iter().all(|it| is_needless_promise(&it.id, &it.ballot))
+                    && answer.delayed.iter().all(|(id, ballot)| is_needless_promise(id, ballot))
             }
-            Msg::Accepted(Accepted { id, ballot: of }) => {
-                is_past(id)
-                    && match phase(id) {
-                        Some(Phase::Preparing { ballot, .. }) => ballot != of,
-                        Some(Phase::Accepting { ballot, accepted, .. }) => {
-                            ballot != of || accepted.contains(&src)
-                        }
-                        _ => true,
-                    }
-            }
-            Msg::Refuse(Refuse { id, ballot: of, .. }) => {
-                is_past(id)
-                    && !matches!(
-                        phase(id),
-                        Some(Phase::Preparing { ballot, .. } | Phase::Accepting { ballot, .. })
-                            if ballot == of
-                    )
+            Message::Accepted(vote) => is_needless_vote(vote),
+            Message::AcceptedKeys(votes) => votes.iter().all(is_needless_vote),
+            Message::Refuse(Refuse { id, ballot: of, promised }) => {
+                // A restart resets the ballot counter.
+                let may_raise = self.heeds_late_refusals && (may_restart || state.n < promised.n);
+                let is_awaited = matches!(
+                    phase(id),
+                    Some(Phase::Preparing { ballot, .. } | Phase::Accepting { ballot, .. })
+                        if ballot == of
+                );
+                is_past(id) && !is_awaited && !may_raise
             }
             // A piggybacked ballot is recorded before any node promises it, and is never reused.
-            Msg::Outbid(outbid) => !state.has_rider(outbid) && self.keeps(Mechanism::RiderFresh),
-            Msg::Views(coordinator::Msg::Install(Install { view })) => {
+            Message::Outbid(outbid) => {
+                !state.has_rider(outbid) && self.keeps(Mechanism::RiderFresh)
+            }
+            Message::Views(coordinator::Msg::Install(Install { view })) => {
                 view.epoch <= state.view.epoch
             }
             // Keep all other messages. In particular, a request for the view may always need an
@@ -170,9 +212,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 }
 
 impl<M: Mechanisms> Oracle<M> {
-    fn is_obsolete(&self, state: &OracleState, src: Id, msg: &Msg) -> bool {
+    fn is_obsolete(&self, state: &OracleState, src: Id, msg: &Message) -> bool {
         match msg {
-            Msg::Views(coordinator::Msg::Report(Report::Stabilized { epoch })) => {
+            Message::Views(coordinator::Msg::Report(Report::Stabilized { epoch })) => {
                 *epoch < state.view.epoch
                     || (*epoch == state.view.epoch && state.reported.contains(&src))
             }
@@ -182,11 +224,11 @@ impl<M: Mechanisms> Oracle<M> {
 }
 
 impl Script {
-    fn is_obsolete(&self, state: &ScriptState, msg: &Msg) -> bool {
+    fn is_obsolete(&self, state: &ScriptState, msg: &Message) -> bool {
         match msg {
-            Msg::Return(Return { id, .. }) => !self.is_waiting_for(state, id),
-            Msg::Opened(Opened { incarnation }) => *incarnation <= state.incarnation,
-            Msg::Scanned(Scanned { ticket, .. }) => !self.awaits(state, *ticket),
+            Message::Return(Return { id, .. }) => !self.is_waiting_for(state, id),
+            Message::Opened(Opened { incarnation }) => *incarnation <= state.incarnation,
+            Message::Scanned(Scanned { ticket, .. }) => !self.awaits(state, *ticket),
             // Other messages are not sent to scripted clients.
             _ => false,
         }

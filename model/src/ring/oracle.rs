@@ -7,7 +7,7 @@
 //! replica has reported a finished fetch in the current epoch.
 
 use super::node::install;
-use super::{Key, Msg, Report, Ring, RingActor, Row, Timer, View};
+use super::{Actor, Key, Message, Report, Ring, Row, Timer, View};
 use crate::coordinator;
 use crate::coordinator::msg::Ask;
 use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, impl_keeps};
@@ -43,10 +43,7 @@ pub struct OracleState {
 }
 
 impl<M: Mechanisms> Oracle<M> {
-    pub(super) fn on_start<S: Store<Key, Row>>(
-        &self,
-        out: &mut Out<RingActor<S, M>>,
-    ) -> OracleState {
+    pub(super) fn on_start<S: Store<Key, Row>>(&self, out: &mut Out<Actor<S, M>>) -> OracleState {
         let view = self.view.clone();
         let state = OracleState { view, planned: 0, reported: BTreeSet::new() };
         self.set_timers(&state, out);
@@ -57,11 +54,11 @@ impl<M: Mechanisms> Oracle<M> {
         &self,
         state: &mut Cow<'_, OracleState>,
         src: Id,
-        msg: Msg,
-        out: &mut Out<RingActor<S, M>>,
+        msg: Message,
+        out: &mut Out<Actor<S, M>>,
     ) {
         match msg {
-            Msg::Views(coordinator::Msg::Report(Report::Stabilized { epoch }))
+            Message::Views(coordinator::Msg::Report(Report::Stabilized { epoch }))
                 if epoch == state.view.epoch
                     && !state.reported.contains(&src)
                     && state.view.newcomers().contains(&src) =>
@@ -69,7 +66,7 @@ impl<M: Mechanisms> Oracle<M> {
                 state.to_mut().reported.insert(src);
                 self.set_timers(state, out);
             }
-            Msg::Views(coordinator::Msg::Ask(Ask { epoch })) if epoch < state.view.epoch => {
+            Message::Views(coordinator::Msg::Ask(Ask { epoch })) if epoch < state.view.epoch => {
                 out.send(src, install(&state.view));
             }
             // The message is stale, or is not meant for an oracle.
@@ -81,7 +78,7 @@ impl<M: Mechanisms> Oracle<M> {
         &self,
         state: &mut Cow<'_, OracleState>,
         timer: &Timer,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Timer::Decide(index) = timer else { return };
         let index = usize::from(*index);
@@ -109,7 +106,7 @@ impl<M: Mechanisms> Oracle<M> {
     }
 
     /// Sets a timer for each view that may be decided now, so that the checker tries each.
-    fn set_timers<S: Store<Key, Row>>(&self, state: &OracleState, out: &mut Out<RingActor<S, M>>) {
+    fn set_timers<S: Store<Key, Row>>(&self, state: &OracleState, out: &mut Out<Actor<S, M>>) {
         for index in 0..self.plan.len() {
             if self.permitted(state, index).is_some() {
                 out.set_timer(Timer::Decide(index as u8), model_timeout());
@@ -126,7 +123,7 @@ mod tests {
     use crate::store::MapStore;
     use crate::tests::Solo;
 
-    type Running = Solo<RingActor<MapStore<Key, Row>>>;
+    type Running = Solo<Actor<MapStore<Key, Row>>>;
 
     fn ring(node: usize) -> Ring {
         Ring::of([Id::from(node)])
@@ -138,7 +135,7 @@ mod tests {
         let plan = [(0, 1), (1, 1), (0, 0)].map(|(old, new)| (ring(old), ring(new))).to_vec();
         let view = View::stable(1, ring(0));
         let oracle = Oracle { view, plan, told: Vec::new(), mechanisms: Intact };
-        Solo::start(RingActor::Oracle(oracle), 9, MapStore::default())
+        Solo::start(Actor::Oracle(oracle), 9, MapStore::default())
     }
 
     /// Returns the indexes of the views that the oracle may decide next.
@@ -146,8 +143,8 @@ mod tests {
         (0..3).filter(|index| oracle.timer(&Timer::Decide(*index)).is_some()).collect()
     }
 
-    fn report(epoch: u64) -> Msg {
-        Msg::Views(coordinator::Msg::Report(Report::Stabilized { epoch }))
+    fn report(epoch: u64) -> Message {
+        Message::Views(coordinator::Msg::Report(Report::Stabilized { epoch }))
     }
 
     #[test]
@@ -165,7 +162,7 @@ mod tests {
 
     #[test]
     fn an_oracle_tells_its_view_to_actors_that_lag() {
-        let ask = |epoch| Msg::Views(coordinator::Msg::Ask(Ask { epoch }));
+        let ask = |epoch| Message::Views(coordinator::Msg::Ask(Ask { epoch }));
         let mut oracle = started();
         assert!(oracle.ignores(0, ask(1)));
         oracle.fires(Timer::Decide(0));

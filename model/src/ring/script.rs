@@ -1,7 +1,7 @@
 //! A scripted client, which stands in for a node's client connections in models.
 
 use super::listing::{Page, merge};
-use super::{Key, Msg, RingActor, Row, View};
+use super::{Actor, Key, Message, Row, View};
 use crate::kv::{self, Op, OpId};
 use crate::mechanism::{Mechanisms, Without};
 use crate::ring::msg::{Invoke, Opened, Return, Scan, Scanned};
@@ -58,7 +58,7 @@ pub struct ScriptState {
 impl Script {
     pub(super) fn on_start<S: Store<Key, Row>, M: Mechanisms>(
         &self,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) -> ScriptState {
         let (answers, found) = (BTreeMap::new(), None);
         let mut state =
@@ -71,17 +71,19 @@ impl Script {
         &self,
         state: &mut Cow<'_, ScriptState>,
         src: Id,
-        msg: Msg,
-        out: &mut Out<RingActor<S, M>>,
+        msg: Message,
+        out: &mut Out<Actor<S, M>>,
     ) {
         match msg {
-            Msg::Return(Return { id, .. }) if self.is_waiting_for(state, &id) => {
+            Message::Return(Return { id, .. }) if self.is_waiting_for(state, &id) => {
                 self.invoke_next(state.to_mut(), out);
             }
-            Msg::Scanned(Scanned { epoch, ticket, rows, upto }) if self.awaits(state, ticket) => {
+            Message::Scanned(Scanned { epoch, ticket, rows, upto })
+                if self.awaits(state, ticket) =>
+            {
                 self.on_answer(state.to_mut(), src, Page { epoch, rows, upto }, out);
             }
-            Msg::Opened(Opened { incarnation }) if incarnation > state.incarnation => {
+            Message::Opened(Opened { incarnation }) if incarnation > state.incarnation => {
                 let state = state.to_mut();
                 (state.incarnation, state.seq) = (incarnation, 0);
                 if state.waiting {
@@ -89,31 +91,7 @@ impl Script {
                 }
             }
             // The message is stale, or is not meant for a client.
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Read(_)
-            | Msg::Vote(_)
-            | Msg::Prepare(_)
-            | Msg::Promise(_)
-            | Msg::Accept(_)
-            | Msg::Accepted(_)
-            | Msg::Refuse(_)
-            | Msg::Sweep(_)
-            | Msg::Held(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Belong(_)
-            | Msg::Views(_)
-            | Msg::Members(_)
-            | Msg::Compare(_)
-            | Msg::Compared(_)
-            | Msg::Want(_)
-            | Msg::Copies(_)
-            | Msg::Behind(_)
-            | Msg::Outbid(_) => {}
+            _ => {}
         }
     }
 
@@ -123,7 +101,7 @@ impl Script {
         state: &mut ScriptState,
         src: Id,
         page: Page,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some(Lists { view, mechanisms }) = &self.lists else { return };
         state.answers.insert(src, page);
@@ -153,7 +131,7 @@ impl Script {
     fn invoke_next<S: Store<Key, Row>, M: Mechanisms>(
         &self,
         state: &mut ScriptState,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let next = self.ops.get(state.invoked).cloned();
         state.waiting = next.is_some();
@@ -163,7 +141,7 @@ impl Script {
             state.seq += 1;
             if let Some(Lists { view, .. }) = self.lists.as_ref().filter(|_| op.is_read()) {
                 let (epoch, ticket, limit) = (view.epoch, state.invoked as u64, LISTED as u32);
-                let scan = Msg::Scan(Scan { epoch, ticket, after: None, limit });
+                let scan = Message::Scan(Scan { epoch, ticket, after: None, limit });
                 return out.broadcast(&view.members(), &scan);
             }
             let id = OpId {
@@ -172,7 +150,7 @@ impl Script {
                 lane: self.lane,
                 seq: state.seq,
             };
-            out.send(self.gateway, Msg::Invoke(Invoke { id, key, op }));
+            out.send(self.gateway, Message::Invoke(Invoke { id, key, op }));
         }
     }
 }
@@ -181,22 +159,22 @@ impl Script {
 mod tests {
     use super::*;
     use crate::kv::Outcome;
-    use crate::ring::{Ring, RingState};
+    use crate::ring::{ActorState, Ring};
     use crate::store::MapStore;
     use crate::tests::Solo;
 
-    type Running = Solo<RingActor<MapStore<Key, Row>>>;
+    type Running = Solo<Actor<MapStore<Key, Row>>>;
 
     const GATEWAY: usize = 4;
 
     fn started(ops: [Op; 3], lists: Option<Lists>) -> (Script, Running) {
         let ops = ops.map(|op| ("k".into(), op)).to_vec();
         let script = Script { gateway: GATEWAY.into(), lane: 0, ops, lists };
-        (script.clone(), Solo::start(RingActor::Script(script), 5, MapStore::default()))
+        (script.clone(), Solo::start(Actor::Script(script), 5, MapStore::default()))
     }
 
     fn state(client: &Running) -> &ScriptState {
-        let RingState::Script(state) = &client.state else { panic!("it is a script") };
+        let ActorState::Script(state) = &client.state else { panic!("it is a script") };
         state
     }
 
@@ -204,16 +182,19 @@ mod tests {
         OpId { gateway: GATEWAY.into(), incarnation, lane: 0, seq }
     }
 
-    fn ended(id: OpId) -> Msg {
-        Msg::Return(Return { id, outcome: Outcome::Unknown })
+    fn ended(id: OpId) -> Message {
+        Message::Return(Return { id, outcome: Outcome::Unknown })
     }
 
     #[test]
     fn a_script_goes_on_when_its_operation_ends_or_its_gateway_starts_again() {
-        let get = |id| [(GATEWAY, Msg::Invoke(Invoke { id, key: "k".into(), op: Op::Get }))];
+        let get = |id| [(GATEWAY, Message::Invoke(Invoke { id, key: "k".into(), op: Op::Get }))];
         let (script, mut client) = started([Op::Get, Op::Get, Op::Get], None);
         assert!(!script.awaits(state(&client), 1), "its reads are no listings");
-        assert_eq!(client.hears(GATEWAY, Msg::Opened(Opened { incarnation: 2 })), get(id(2, 1)));
+        assert_eq!(
+            client.hears(GATEWAY, Message::Opened(Opened { incarnation: 2 })),
+            get(id(2, 1))
+        );
         assert!(client.ignores(GATEWAY, ended(id(1, 1))), "it has given that one up");
         assert_eq!(client.hears(GATEWAY, ended(id(2, 1))), get(id(2, 2)));
         assert!(client.ignores(GATEWAY, ended(id(2, 1))), "that is a duplicate");
@@ -225,7 +206,8 @@ mod tests {
 
     #[test]
     fn each_listing_needs_a_quorum_of_answers_of_its_own() {
-        let page = |ticket| Msg::Scanned(Scanned { epoch: 1, ticket, rows: vec![], upto: None });
+        let page =
+            |ticket| Message::Scanned(Scanned { epoch: 1, ticket, rows: vec![], upto: None });
         let view = View::stable(1, Ring::of([0, 1, 2].map(Id::from)));
         let lists = Lists { view, mechanisms: Without(None) };
         let (_, mut client) = started([Op::Delete, Op::Get, Op::Get], Some(lists));

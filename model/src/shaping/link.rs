@@ -77,7 +77,7 @@ impl Link {
 }
 
 /// Returns until when a coordinator waits for a ballot that is under way, if its timer was `due`.
-pub(super) fn ballot_end<V: View, R, S>(
+pub(crate) fn ballot_end<V: View, R, S>(
     id: Id,
     state: &CoordinatorState<V, R, S>,
     network: &impl Network,
@@ -89,7 +89,7 @@ pub(super) fn ballot_end<V: View, R, S>(
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use super::*;
 
     pub fn ms(millis: u64) -> Duration {

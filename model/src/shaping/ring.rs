@@ -1,22 +1,20 @@
 //! Fits a ring's retries, backoff and state transfers to its links.
 
-mod regroup;
-
 use super::backoff::Backoff;
 use super::link::{LONG, Network, ballot_end};
 use super::pages::Pages;
+use super::patience::Patience;
 use super::turns::Turns;
 use super::{Incoming, Shaping};
 use crate::coordinator;
-use crate::extension::{Extension, Packet};
-use crate::grouping::GroupingState;
 use crate::kv::Key;
 use crate::ring::msg::{Accept, Invoke, Prepare};
 use crate::ring::place::position;
-use crate::ring::{Msg, RingState, SPANS, Timer};
-use regroup::HeldPromises;
+use crate::ring::{
+    ActorState, Ballot, Message, Phase, ProposerState, RequestSlot, SPANS, Timer, View,
+};
 use stateright::actor::{Envelope, Id};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -26,13 +24,13 @@ const MAX_WAIT: Duration = Duration::from_secs(1);
 /// The position after which a page starts.
 type Cursor = Option<(u64, Key)>;
 
-type Held = Incoming<Packet<Msg>>;
+type Held = Incoming<Message>;
 
 /// The state of a ring's [`Shaping`].
 #[derive(Debug, Default)]
-pub struct RingShaping {
+pub struct RingShaper {
     backoff: Backoff,
-    promises: HeldPromises,
+    patience: Patience,
     turns: Turns,
     /// The writes that wait for their turn, by the time of their next check and their request slot.
     /// Each has the time at which it arrived.
@@ -41,7 +39,7 @@ pub struct RingShaping {
     pages: BTreeMap<(u64, Id, u64), Pages<Cursor>>,
 }
 
-impl RingShaping {
+impl RingShaper {
     /// Keeps a client's write until its turn, or returns it.
     fn await_turn(
         &mut self,
@@ -49,7 +47,7 @@ impl RingShaping {
         network: &impl Network,
         now: Duration,
     ) -> Option<Held> {
-        if let Some(Msg::Invoke(invoke)) = sent.msg.released()
+        if let Message::Invoke(invoke) = &*sent.msg
             && let Some(turn) = self.later_turn(invoke, sent.dst, network, now)
             && arrived + MAX_WAIT > now
         {
@@ -72,75 +70,110 @@ impl RingShaping {
     /// Treats each key of a group like a single one. A write that has to wait leaves its group.
     fn shape_group(
         &mut self,
-        Envelope { src, dst, msg }: Envelope<&mut Extension>,
+        Envelope { src, dst, msg }: Envelope<&mut Message>,
         network: &impl Network,
         now: Duration,
     ) {
         match msg {
             _ if network.farthest() < LONG => {}
-            Extension::PrepareKeys(prepares) => {
+            Message::PrepareKeys(prepares) => {
                 for Prepare { key, ballot, .. } in prepares.iter().map(|it| &it.prepare) {
                     self.turns.note(key, *ballot, false, now);
                 }
             }
-            Extension::AcceptKeys(accepts) => {
+            Message::AcceptKeys(accepts) => {
                 accepts.iter().for_each(|it| self.turns.note(&it.key, it.ballot, true, now));
             }
-            Extension::InvokeKeys(invokes) => invokes.retain(|invoke| {
+            Message::InvokeKeys(invokes) => invokes.retain(|invoke| {
                 let Some(turn) = self.later_turn(invoke, dst, network, now) else { return true };
-                let msg = Box::new(Packet::Released(Msg::Invoke(invoke.clone())));
+                let msg = Box::new(Message::Invoke(invoke.clone()));
                 self.writes.insert((turn, invoke.id.lane), (now, Envelope { src, dst, msg }));
                 false
             }),
             _ => {}
         }
     }
-}
 
-impl<S> Shaping<GroupingState<S>, Packet<Msg>, Timer> for RingShaping {
+    /// Implements [`Shaping::hold`], which needs no state.
     #[inline]
-    fn hold(
+    pub(crate) fn admit(
         &mut self,
-        GroupingState { ring: state, .. }: &GroupingState<S>,
         mut sent: Held,
         network: &impl Network,
         now: Duration,
-    ) -> Option<Box<Packet<Msg>>> {
-        let msg = match &mut *sent.msg {
-            Packet::Released(msg) => &*msg,
-            Packet::Extension(Extension::PromiseKeys(_)) => {
-                return self.promises.hold(state, sent, network.farthest(), now);
+    ) -> Option<Box<Message>> {
+        match &mut *sent.msg {
+            Message::Prepare(Prepare { key, ballot, .. }) if network.farthest() >= LONG => {
+                self.turns.note(key, *ballot, false, now);
             }
-            Packet::Extension(msg) => {
-                self.shape_group(Envelope { src: sent.src, dst: sent.dst, msg }, network, now);
-                return Some(sent.msg);
+            Message::Accept(Accept { key, ballot, .. }) if network.farthest() >= LONG => {
+                self.turns.note(key, *ballot, true, now);
             }
-        };
-        match msg {
-            Msg::Prepare(Prepare { key, ballot, .. }) | Msg::Accept(Accept { key, ballot, .. })
-                if network.farthest() >= LONG =>
-            {
-                self.turns.note(key, *ballot, matches!(msg, Msg::Accept(_)), now);
-                Some(sent.msg)
+            Message::Invoke(invoke) if !invoke.op.is_read() => {
+                return self.await_turn((now, sent), network, now).map(|sent| sent.msg);
             }
-            Msg::Invoke(invoke) if !invoke.op.is_read() => {
-                self.await_turn((now, sent), network, now).map(|sent| sent.msg)
+            Message::Promise(promise) => {
+                self.patience.on_promises(sent.src, [promise.ballot].into_iter(), now);
             }
-            Msg::Fetch(fetch) => {
+            Message::PromiseKeys(answer) => {
+                self.patience.on_promises(
+                    sent.src,
+                    answer.promises.iter().map(|it| it.ballot),
+                    now,
+                );
+            }
+            Message::Fetch(fetch) => {
                 let link = network.link(sent.src).unwrap_or_default();
                 let pages = self.pages.get_mut(&(fetch.epoch, sent.src, fetch.span.upto));
-                pages.is_none_or(|it| it.on_request(&fetch.after, link, now)).then_some(sent.msg)
+                let is_needed = pages.is_none_or(|it| it.on_request(&fetch.after, link, now));
+                return is_needed.then_some(sent.msg);
             }
-            Msg::Promise(_) | Msg::Refuse(_) => {
-                self.promises.hold(state, sent, network.farthest(), now)
-            }
-            _ => Some(sent.msg),
+            msg => self.shape_group(Envelope { src: sent.src, dst: sent.dst, msg }, network, now),
         }
+        Some(sent.msg)
+    }
+
+    /// Implements [`Shaping::postpone`] for the resends and the backoff of the gateway `id`, which
+    /// has this view and these request slots.
+    pub(crate) fn postpone_in_gateway(
+        &mut self,
+        id: Id,
+        (view, lanes): (&View, &BTreeMap<u32, RequestSlot>),
+        timer: Timer,
+        set: Range<Duration>,
+        network: &impl Network,
+        now: Duration,
+    ) -> Option<Duration> {
+        let (Timer::Resend(lane) | Timer::Backoff(lane)) = timer else { return None };
+        let pending = lanes.get(&lane)?.pending.as_ref()?;
+        let link = network.to_majority(id, view.replicas(position(&pending.key)));
+        if timer == Timer::Resend(lane) {
+            return Some(self.backoff.postpone((id, lane), set, link.answer_time(2), now));
+        }
+        // A node that does not see its rivals waits for two to six round trips. The last digits of
+        // the actor's random backoff choose how many.
+        let percent = 200 + (set.end - set.start).subsec_nanos() % 400;
+        let blind =
+            (network.farthest() >= LONG).then(|| set.start + link.round_trip * percent / 100);
+        Some(self.turns.turn(&pending.key, id, network, now).or(blind)?.min(set.start + MAX_WAIT))
+    }
+}
+
+impl<S> Shaping<ActorState<S>, Message, Timer> for RingShaper {
+    #[inline]
+    fn hold(
+        &mut self,
+        _: &ActorState<S>,
+        sent: Held,
+        network: &impl Network,
+        now: Duration,
+    ) -> Option<Box<Message>> {
+        self.admit(sent, network, now)
     }
 
     #[inline]
-    fn on_send(&mut self, sent: Envelope<&Packet<Msg>>, now: Duration) {
-        let Some(Msg::Rows(page)) = sent.msg.released() else { return };
+    fn on_send(&mut self, sent: Envelope<&Message>, now: Duration) {
+        let Message::Rows(page) = sent.msg else { return };
         self.pages.retain(|(epoch, ..), _| *epoch == page.epoch);
         let bytes: usize = page.rows.iter().map(|row| row.key.len() + row.content.bytes()).sum();
         let pages = self.pages.entry((page.epoch, sent.dst, page.span.upto)).or_default();
@@ -151,7 +184,7 @@ impl<S> Shaping<GroupingState<S>, Packet<Msg>, Timer> for RingShaping {
     #[inline]
     fn release<'a>(
         &mut self,
-        _: &dyn Fn(Id) -> Option<&'a GroupingState<S>>,
+        _: &dyn Fn(Id) -> Option<&'a ActorState<S>>,
         network: &impl Network,
         now: Duration,
     ) -> Option<Held> {
@@ -161,42 +194,57 @@ impl<S> Shaping<GroupingState<S>, Packet<Msg>, Timer> for RingShaping {
                 return Some(sent);
             }
         }
-        self.promises.release(now)
+        None
     }
 
     fn due(&self) -> Option<Duration> {
-        self.writes.keys().take(1).map(|it| it.0).chain(self.promises.due()).min()
+        self.writes.keys().next().map(|it| it.0)
     }
 
     fn postpone(
         &mut self,
-        (id, GroupingState { ring: state, .. }): (Id, &GroupingState<S>),
+        (id, state): (Id, &ActorState<S>),
         timer: Timer,
         set: Range<Duration>,
         network: &impl Network,
         now: Duration,
     ) -> Option<Duration> {
-        let (state, lane) = match (state, timer) {
-            (RingState::Coordinator(state), Timer::Views(coordinator::Timer::Drive)) => {
-                return ballot_end(id, state, network, set.end);
+        match (state, timer) {
+            (ActorState::Coordinator(state), Timer::Views(coordinator::Timer::Drive)) => {
+                ballot_end(id, state, network, set.end)
             }
-            (RingState::Gateway(state), Timer::Resend(lane) | Timer::Backoff(lane)) => {
-                (state, lane)
+            (ActorState::Gateway(state), _) => {
+                if let Some((ballot, at, promised)) = promised_by_quorum(state, timer) {
+                    let replicas = state.view.replicas(at);
+                    let link = network.to_majority(id, replicas.iter().copied());
+                    let missing = replicas.difference(promised).copied();
+                    let missing = missing.filter(|id| !state.late.contains(id));
+                    return self.patience.until(
+                        ballot,
+                        set.start,
+                        missing,
+                        link.round_trip,
+                        network,
+                    );
+                }
+                self.postpone_in_gateway(id, (&state.view, &state.lanes), timer, set, network, now)
             }
-            _ => return None,
-        };
-        let key = &state.lanes.get(&lane)?.pending.as_ref()?.key;
-        let link = network.to_majority(id, state.view.replicas(position(key)));
-        if timer == Timer::Resend(lane) {
-            return Some(self.backoff.postpone((id, lane), set, link.answer_time(2), now));
+            _ => None,
         }
-        // A node that does not see its rivals waits for two to six round trips. The last digits of
-        // the actor's random backoff choose how many.
-        let percent = 200 + (set.end - set.start).subsec_nanos() % 400;
-        let blind =
-            (network.farthest() >= LONG).then(|| set.start + link.round_trip * percent / 100);
-        Some(self.turns.turn(key, id, network, now).or(blind)?.min(set.start + MAX_WAIT))
     }
+}
+
+/// Returns the ballot, the key's position and the promises of the attempt that a timer is for, if
+/// that has its quorum and waits for more.
+fn promised_by_quorum<S>(
+    state: &ProposerState<S>,
+    timer: Timer,
+) -> Option<(Ballot, u64, &BTreeSet<Id>)> {
+    let Timer::Resend(lane) = timer else { return None };
+    let pending = state.lanes.get(&lane)?.pending.as_ref()?;
+    let Phase::Preparing { ballot, promised, .. } = &pending.phase else { return None };
+    let at = position(&pending.key);
+    state.view.is_quorum(at, |id| promised.contains(&id)).then_some((*ballot, at, promised))
 }
 
 #[cfg(test)]

@@ -5,14 +5,14 @@ use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::state::Internable;
 use crate::history::Recorder;
-use crate::ring::actor::Model as RingModel;
+use crate::ring::actor::{Model as RingModel, NodeActor};
 use crate::ring::traffic::Traffic;
 use crate::witness::world::Node;
 use crate::{chain, machine, ring};
 use chainring_model::chain::{ChainActor, Msg as ChainMsg, Replica};
 use chainring_model::coordinator::Msg::Accepted;
 use chainring_model::prune::Prune;
-use chainring_model::ring::{Msg as RingMsg, RingActor, Script};
+use chainring_model::ring::{Message as RingMsg, Script};
 use chainring_model::{Mechanism, Rule, Without};
 use stateright::actor::Actor;
 
@@ -96,19 +96,19 @@ pub(super) fn break_in_witness<H: Recorder<<Node as Actor>::Msg>>(
 /// Turns a ring model into the mutant that breaks `rule`.
 pub(super) fn break_in_ring(model: RingModel, rule: Rule) -> RingModel {
     if rule == Rule::PromiseSynced {
-        return model.sending_early(|_, it| matches!(it.msg.released(), Some(RingMsg::Promise(_))));
+        return model.sending_early(|_, it| matches!(it.msg, RingMsg::Promise(_)));
     }
     model.each_actor(|actor| {
-        let actor = &mut actor.node.actor;
-        if let RingActor::Node(node) = actor {
+        let actor = &mut actor.node;
+        if let NodeActor::Node(node) = actor {
             *node = node.clone().breaking(rule);
         }
-        if let RingActor::Gateway(gateway) = actor {
+        if let NodeActor::Gateway(gateway) = actor {
             *gateway = gateway.clone().breaking(rule);
         }
         // The client uses `QuorumJoint` only to merge the pages of a key listing, so removing that
         // mechanism from the client breaks only `ListedJointly`.
-        if let RingActor::Script(Script { lists: Some(lists), .. }) = actor
+        if let NodeActor::Script(Script { lists: Some(lists), .. }) = actor
             && rule == Rule::ListedJointly
         {
             lists.mechanisms = Without(Some(Mechanism::QuorumJoint));

@@ -16,6 +16,7 @@ use chainring_model::chain::msg::Invoke;
 use chainring_model::chain::{ChainActor, ChainState, Gateway, Key, Msg, Nested, Reads};
 use chainring_model::chain::{Replica, Row, Timeouts, Timer, View};
 use chainring_model::coordinator::Coordinator;
+use chainring_model::internal::granting_alone;
 use chainring_model::kv::{Op, OpId, Outcome};
 use chainring_model::{Without, shipped::ChainActors, store::MapStore};
 use stateright::actor::{Actor, Command, Id, Out};
@@ -141,6 +142,13 @@ impl World {
     }
 }
 
+type OfChain = Coordinator<View, Nested<Disk>, Without>;
+
+/// Returns the coordinator of the mutant that lacks this rule.
+fn lacking(coordinator: OfChain, rule: Option<Rule>) -> OfChain {
+    if rule == Some(Rule::ReportedIsIgnored) { granting_alone(coordinator) } else { coordinator }
+}
+
 struct System {
     actors: Vec<(ChainActor<Disk, Without>, Disk)>,
     bound: Duration,
@@ -158,6 +166,7 @@ impl System {
         Gateway::init(&mut of_gateway);
         let mut actors = vec![(ChainActor::Replica(build.replica()), of_replica); 2];
         let coordinator = build.coordinator(vec![GATEWAY.into()], None, 1);
+        let coordinator = lacking(coordinator, without);
         actors.push((ChainActor::Coordinator(coordinator), of_coordinator.0));
         actors.push((ChainActor::Gateway(build.gateway(CLIENT.into(), None, view)), of_gateway));
         System { actors, bound, without }
@@ -218,9 +227,7 @@ impl System {
             if let ChainState::Replica(replica) = &world.states[dst] {
                 world.was_stale |= replica.lease.is_live() && !world.is_member(dst);
             }
-            if !self.policy(dst).ignores(&world.states[dst], src.into(), &msg) {
-                self.step(world, dst, Ok((src, msg)));
-            }
+            self.step(world, dst, Ok((src, msg)));
         }
     }
 }

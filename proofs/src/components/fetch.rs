@@ -5,8 +5,10 @@ use super::System;
 use super::steps::{self, Sent};
 use chainring_model::coordinator::{self, msg::Install};
 use chainring_model::ring::place::position;
-use chainring_model::ring::{Ballot, Content, Key, Msg, Node, RECENT, Register, Report, Ring};
-use chainring_model::ring::{RingActor, RingState, Row, Timeouts, View};
+use chainring_model::ring::{
+    self, Ballot, Content, Key, Message, Node, RECENT, Register, Report, Ring,
+};
+use chainring_model::ring::{ActorState, Row, Timeouts, View};
 use chainring_model::store::{MapStore, Store};
 use chainring_model::{Without, shipped::RingActors};
 use stateright::actor::Id;
@@ -53,13 +55,13 @@ struct World {
     is_idle: bool,
 }
 
-fn actor(rows: usize) -> RingActor<Disk, Without> {
-    RingActor::Node(
+fn actor(rows: usize) -> ring::Actor<Disk, Without> {
+    ring::Actor::Node(
         RingActors::new(Timeouts::default(), RECENT, Without(None)).node(None).parts(rows),
     )
 }
 
-fn start(id: usize, large: u8, rows: usize) -> (RingState<Disk>, Vec<Sent<Msg>>) {
+fn start(id: usize, large: u8, rows: usize) -> (ActorState<Disk>, Vec<Sent<Message>>) {
     let [old, new] = [OLD, NEW].map(|id| Ring::with([Id::from(id)], 1, 1));
     let (mut disk, coordinators) = (Disk::default(), || vec![COORDINATOR.into()]);
     Node::init(&mut disk, View::stable(1, old.clone()).decided_by(coordinators()));
@@ -72,7 +74,7 @@ fn start(id: usize, large: u8, rows: usize) -> (RingState<Disk>, Vec<Sent<Msg>>)
     }
     let mut state = steps::start(&actor(rows), id, disk);
     let view = View::joint(2, old, new).decided_by(coordinators());
-    let install = Msg::Views(coordinator::Msg::Install(Install { view }));
+    let install = Message::Views(coordinator::Msg::Install(Install { view }));
     let sent = steps::deliver(&actor(rows), &mut state, (COORDINATOR, id, install));
     (state, sent)
 }
@@ -84,11 +86,11 @@ impl Fetching {
         let (mut states, mut has_reported) = ([old, new], false);
         for _ in 0..delivered {
             match sent.remove(0) {
-                (_, _, Msg::Views(coordinator::Msg::Report(Report::Stabilized { .. }))) => {
+                (_, _, Message::Views(coordinator::Msg::Report(Report::Stabilized { .. }))) => {
                     has_reported = true;
                 }
                 (src, dst @ (OLD | NEW), mut msg) => {
-                    if let Msg::Rows(page) = &mut msg {
+                    if let Message::Rows(page) = &mut msg {
                         page.rows.pop_if(|_| self.drops_a_row);
                     }
                     sent.extend(steps::deliver(&actor(rows), &mut states[dst], (src, dst, msg)));
@@ -96,7 +98,7 @@ impl Fetching {
                 _ => {}
             }
         }
-        let RingState::Node(new) = &states[NEW] else { panic!("no node stops") };
+        let ActorState::Node(new) = &states[NEW] else { panic!("no node stops") };
         let is_missing = |key: &&&str| {
             new.store.get(&Key::Register(position(key.as_bytes()), (**key).into())).is_none()
         };

@@ -6,13 +6,11 @@
 
 use super::{System, steps};
 use crate::sorted::{VecMap, VecSet};
-use chainring_model::extension::{Extension, Packet};
-use chainring_model::grouping::{Grouping, GroupingState};
 use chainring_model::kv::{Key, OpId, Value};
 use chainring_model::ring::group::{GroupRead, ReadKeys, Rule, Verdict, Votes};
 use chainring_model::ring::msg::{Accept, Copies};
-use chainring_model::ring::{self, Ballot, Content, Copied, Msg, Node, RECENT, Register, Ring};
-use chainring_model::ring::{RingActor, Timeouts, View};
+use chainring_model::ring::{self, Ballot, Content, Copied, Message, Node, RECENT, Register, Ring};
+use chainring_model::ring::{Timeouts, View};
 use chainring_model::shipped::RingActors;
 use chainring_model::store::MapStore;
 use chainring_model::{Mechanism, Without, coordinator};
@@ -67,7 +65,7 @@ struct Setup {
 
 #[derive(Clone, Debug, Default, Hash)]
 struct World {
-    nodes: Vec<GroupingState<Disk>>,
+    nodes: Vec<ring::ActorState<Disk>>,
     /// The replica on the client's node, which may be outside the ring.
     own: usize,
     /// The nodes that have voted for the second value.
@@ -151,10 +149,10 @@ impl World {
 }
 
 impl Setup {
-    fn actor(&self) -> Grouping<Disk, Without> {
+    fn actor(&self) -> ring::Actor<Disk, Without> {
         let lacks = if let Some(Fault::Node(lacks)) = self.fault { Some(lacks) } else { None };
         let actors = RingActors::new(Timeouts::default(), RECENT, Without(lacks));
-        Grouping { actor: RingActor::Node(actors.node(None)), own: 0.into(), without: None }
+        ring::Actor::Node(actors.node(None))
     }
 
     /// Delivers a message to a node, and returns its answer.
@@ -162,8 +160,8 @@ impl Setup {
         &self,
         world: &mut World,
         (src, node): (usize, usize),
-        msg: Packet<Msg>,
-    ) -> Option<Packet<Msg>> {
+        msg: Message,
+    ) -> Option<Message> {
         let sent = steps::deliver(&self.actor(), &mut world.nodes[node], (src, node, msg));
         sent.into_iter().find(|(_, dst, _)| *dst == src).map(|(.., answer)| answer)
     }
@@ -213,30 +211,30 @@ impl Model for Setup {
         match action {
             Action::Accept(node) => {
                 let accept = Accept { id: op_id(0), key, ballot: accepted, content, rider: None };
-                let msg = Packet::Released(Msg::Accept(accept));
+                let msg = Message::Accept(accept);
                 let answer = self.deliver(&mut world, (CLIENT, node), msg)?;
-                let Packet::Released(Msg::Accepted(_)) = answer else { return None };
+                let Message::Accepted(_) = answer else { return None };
                 world.voters.insert(node);
             }
             Action::Copy(node) => {
                 let rows = vec![Copied { key, accepted, voted: true, content }];
-                let msg = Msg::Copies(Copies { epoch: 1, rows, rest: Vec::new(), then: None });
-                self.deliver(&mut world, (*before.voters.first()?, node), Packet::Released(msg));
+                let msg = Message::Copies(Copies { epoch: 1, rows, rest: Vec::new(), then: None });
+                self.deliver(&mut world, (*before.voters.first()?, node), msg);
             }
             Action::Move => {
                 let view = View::joint(2, view().old, ring_of([3, 4, 5]));
                 let install = coordinator::Msg::Install(coordinator::msg::Install { view });
                 for node in 1..NODES {
-                    let msg = Packet::Released(Msg::Views(install.clone()));
+                    let msg = Message::Views(install.clone());
                     self.deliver(&mut world, (CLIENT, node), msg);
                 }
                 world.has_moved = true;
             }
             Action::Start => self.start(&mut world)?,
             Action::Answer(node) => {
-                let msg = Packet::Extension(Extension::ReadKeys(world.requests.remove(&node)?));
+                let msg = Message::ReadKeys(world.requests.remove(&node)?);
                 let answer = self.deliver(&mut world, (CLIENT, node), msg)?;
-                let Packet::Extension(Extension::Votes(votes)) = answer else { return None };
+                let Message::Votes(votes) = answer else { return None };
                 world.answers.insert((node, votes));
             }
             Action::Count(src, votes) => world.count(src, votes)?,

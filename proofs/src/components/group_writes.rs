@@ -4,15 +4,14 @@ use super::System;
 use crate::claim::Claim;
 use crate::refinement::REFINES;
 use crate::ring::actor::{Actor, Model};
-use crate::ring::groups::model;
+use crate::ring::groups::{SMALL, Variant, model};
 use crate::ring::invariants::{self, ON_DISK};
 use crate::ring::world::DEFAULT_RECENT;
-use crate::ring::world::access::{AnyActor, StateOf, finished};
+use crate::ring::world::access::{Access, StateOf, finished};
 use crate::ring::{Client, Mortal, Planted, Setup};
-use chainring_model::extension::{Extension, Packet};
 use chainring_model::kv::Op;
 use chainring_model::ring::MemoryRule;
-use chainring_model::ring::{Ballot, Timer};
+use chainring_model::ring::{ActorState, Ballot, Message, Timer};
 use stateright::Property;
 use stateright::actor::{ActorModelAction, Envelope};
 
@@ -20,7 +19,13 @@ type Searched = StateOf<Actor>;
 
 const COUNT: Op = Op::Increment(1);
 
-pub(super) fn systems() -> [System; 6] {
+pub(super) fn systems() -> Vec<System> {
+    let mut all = Vec::from(of_memory());
+    all.extend(of_levels_and_limits());
+    all
+}
+
+fn of_memory() -> [System; 6] {
     use MemoryRule::*;
     [
         System::new(
@@ -84,10 +89,39 @@ pub(super) fn systems() -> [System; 6] {
     ]
 }
 
+fn of_levels_and_limits() -> [System; 3] {
+    [
+        System::new(
+            "group-upgrade",
+            "2 nodes with slow disks, of which 1 crashes once; it and the gateway learn of the \
+             feature level at any time; 1 group that writes 2 keys; 1 attempt; no resend",
+            1,
+            upgrade,
+            &[],
+        ),
+        System::new(
+            "group-downgrade",
+            "1 node below the feature level of groups, which restarts once as an earlier release; \
+             2 gateways above that level write 1 key; 1 attempt; no resend",
+            1,
+            downgrade,
+            &[("promises stay in memory below their level", (), Claim::Linearizable.name())],
+        ),
+        System::new(
+            "group-limits",
+            "2 nodes with slow disks, of which 1 crashes once; 2 groups of 2 keys, of which 1 is \
+             too large; each other limit is crossed by the second key; 1 attempt; no resend",
+            1,
+            limits,
+            &[],
+        ),
+    ]
+}
+
 /// Adds the properties and the bounds that all these models have.
-fn searched(setup: &Setup, single: &[usize], without: Option<MemoryRule>) -> Model {
-    let model = model(setup, single, without)
-        .slow_disks(setup.mortal().into_iter().filter(|_| setup.syncs));
+fn searched(setup: &Setup, variant: Variant) -> Model {
+    let model =
+        model(setup, variant).slow_disks(setup.mortal().into_iter().filter(|_| setup.syncs));
     let properties = [
         invariants::linearizable(),
         invariants::one_lineage::<_, DEFAULT_RECENT>(),
@@ -100,13 +134,24 @@ fn searched(setup: &Setup, single: &[usize], without: Option<MemoryRule>) -> Mod
     properties.into_iter().fold(model, Model::property)
 }
 
+fn lacking(without: Option<MemoryRule>) -> Variant<'static> {
+    Variant { without, ..Variant::default() }
+}
+
 fn without_resends(model: Model) -> Model {
     model.scope(|_, action| !matches!(action, ActorModelAction::Timeout(_, Timer::Resend(_))))
 }
 
 fn restarts_with_fence() -> Property<Model> {
     Property::sometimes("a node restarts with a fence", |_, state: &Searched| {
-        state.system.actor_states.iter().any(|it| it.grouping.memory.fence() > Ballot::default())
+        let mut states = state.system.states();
+        states.any(|it| matches!(it, ActorState::Node(it) if it.memory.fence() > Ballot::default()))
+    })
+}
+
+fn shares_a_proposal() -> Property<Model> {
+    Property::sometimes("two keys share a proposal", |_, state: &Searched| {
+        state.system.messages().any(|it| it.msg.proposals().len() == 2)
     })
 }
 
@@ -114,43 +159,76 @@ fn writes(without: Option<MemoryRule>) -> Model {
     let mut client = Client::new(0, [COUNT]);
     client.ops.push(("y".into(), COUNT));
     let setup = Setup::new([client]).planted(0..3, Planted::value(0, "1")).attempts(1);
-    let is_shared = Property::sometimes("two keys share a proposal", |_, state: &Searched| {
-        state.system.network.iter().any(|it| Actor::proposals(&it.msg).len() == 2)
-    });
     let setup = setup.crashes(1, Mortal::Nodes).syncs();
-    without_resends(searched(&setup, &[], without)).property(is_shared)
+    without_resends(searched(&setup, lacking(without))).property(shares_a_proposal())
 }
 
 fn rivals(without: Option<MemoryRule>) -> Model {
     let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT])));
     let setup = Setup { nodes: 1, ring: vec![0], ..setup }.crashes(1, Mortal::Nodes).syncs();
-    searched(&setup, &[], without).property(restarts_with_fence())
+    searched(&setup, lacking(without)).property(restarts_with_fence())
 }
 
 pub(crate) fn stop(without: Option<MemoryRule>) -> Model {
     let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
     let setup = Setup { nodes: 1, ring: vec![0], ..setup }.crashes(2, Mortal::Nodes).syncs();
-    let (src, dst, msg) = (1.into(), 0.into(), Packet::Extension(Extension::Stopping));
-    let model = searched(&setup, &[], without).in_flight([Envelope { src, dst, msg }]);
+    let (src, dst, msg) = (1.into(), 0.into(), Message::Stopping);
+    let model = searched(&setup, lacking(without)).in_flight([Envelope { src, dst, msg }]);
     without_resends(model).property(restarts_with_fence())
 }
 
 pub(crate) fn repair(without: Option<MemoryRule>) -> Model {
     let setup = Setup::new([Client::new(0, [COUNT])]).of_two().attempts(1);
     let setup = setup.planted([0], Planted::value(0, "1")).repairs([1]);
-    let msg = Packet::Extension(Extension::CompareNow);
+    let msg = Message::CompareNow;
     let told = Envelope { src: 2.into(), dst: 1.into(), msg };
-    without_resends(searched(&setup, &[], without).in_flight([told]))
+    without_resends(searched(&setup, lacking(without)).in_flight([told]))
 }
 
 fn crash(without: Option<MemoryRule>) -> Model {
     let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
     let setup = setup.of_two().crashes(1, Mortal::Nodes).syncs();
-    without_resends(searched(&setup, &[1], without)).property(restarts_with_fence())
+    without_resends(searched(&setup, Variant { single: &[1], ..lacking(without) }))
+        .property(restarts_with_fence())
 }
 
 fn purge(without: Option<MemoryRule>) -> Model {
     let setup = Setup::new([Client::new(0, [COUNT])]).of_two().attempts(1).sweeps();
     let setup = setup.planted([0], Planted::tombstone(1)).crashes(1, Mortal::Nodes);
-    without_resends(searched(&setup, &[], without)).property(restarts_with_fence())
+    without_resends(searched(&setup, lacking(without))).property(restarts_with_fence())
+}
+
+pub(crate) fn upgrade(without: Option<MemoryRule>) -> Model {
+    let mut client = Client::new(0, [COUNT]);
+    client.ops.push(("y".into(), COUNT));
+    let setup = Setup::new([client]).of_two().attempts(1).crashes(1, Mortal::Nodes).syncs();
+    let is_understood = Property::always("a gateway keeps to its level", |_, state: &Searched| {
+        let Some(ActorState::Gateway(gateway)) = state.system.states().nth(2) else { return true };
+        state.system.messages().all(|it| it.src != 2.into() || it.msg.level() <= gateway.level)
+    });
+    without_resends(searched(&setup, Variant { behind: &[0, 2], ..lacking(without) }))
+        .property(is_understood)
+        .property(shares_a_proposal())
+        .property(restarts_with_fence())
+}
+
+/// The mutant's replica starts at the level of groups, although its process has not stored that.
+fn downgrade(mutant: Option<()>) -> Model {
+    let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
+    let setup = Setup { nodes: 1, ring: vec![0], ..setup }.crashes(1, Mortal::Nodes).syncs();
+    let behind: &[usize] = if mutant.is_some() { &[] } else { &[0] };
+    without_resends(searched(&setup, Variant { behind, is_downgraded: true, ..lacking(None) }))
+}
+
+fn limits(without: Option<MemoryRule>) -> Model {
+    let mut client = Client::new(0, []);
+    client.ops = ["x", "y", "x", "z"].map(|key| (key.into(), COUNT)).into();
+    let setup = Setup::new([client]).of_two().planted(0..2, Planted::value(0, "9"));
+    let setup = setup.attempts(1).crashes(1, Mortal::Nodes).syncs();
+    let is_too_large = Property::sometimes("a content travels alone", |_, state: &Searched| {
+        state.system.messages().any(|it| matches!(it.msg, Message::Prepare(_)))
+    });
+    without_resends(searched(&setup, Variant { limits: SMALL, ..lacking(without) }))
+        .property(is_too_large)
+        .property(restarts_with_fence())
 }

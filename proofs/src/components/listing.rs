@@ -11,7 +11,7 @@ use chainring_model::kv::Key;
 use chainring_model::ring::listing::{At, Page, merge};
 use chainring_model::ring::msg::{Scan, Scanned};
 use chainring_model::ring::place::position;
-use chainring_model::ring::{self, Ballot, Content, Msg, Node, RECENT, Register, Ring, RingActor};
+use chainring_model::ring::{self, Ballot, Content, Message, Node, RECENT, Register, Ring};
 use chainring_model::ring::{Timeouts, View};
 use chainring_model::shipped::RingActors;
 use chainring_model::store::MapStore;
@@ -80,12 +80,13 @@ impl World {
                 Node::plant(&mut disk, &key.into(), register(last, !is_deleted || last == 1));
             }
         }
-        let actor =
-            RingActor::Node(RingActors::new(Timeouts::default(), RECENT, Without(None)).node(None));
-        let scan = Msg::Scan(Scan { epoch: 1, ticket: 1, after: self.after.clone(), limit });
+        let actor = ring::Actor::Node(
+            RingActors::new(Timeouts::default(), RECENT, Without(None)).node(None),
+        );
+        let scan = Message::Scan(Scan { epoch: 1, ticket: 1, after: self.after.clone(), limit });
         let sent = steps::deliver(&actor, &mut steps::start(&actor, id, disk), (CLIENT, id, scan));
         sent.into_iter().find_map(|(_, _, msg)| match msg {
-            Msg::Scanned(Scanned { epoch, rows, upto, .. }) => {
+            Message::Scanned(Scanned { epoch, rows, upto, .. }) => {
                 Some((id.into(), Page { epoch, rows, upto }))
             }
             _ => None,

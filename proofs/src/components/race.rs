@@ -1,5 +1,4 @@
-//! A model of [`chainring_model::ring::promises`]: two gateways of a healthy ring create one key,
-//! on replicas whose version floors are far apart.
+//! Two gateways of a healthy ring create one key, on replicas whose version floors are far apart.
 //!
 //! The requests of the first ballots reach the replicas in any order. Those of the second, and all
 //! answers, arrive at once. A backoff ends only when the network is empty, and all replicas answer
@@ -10,13 +9,11 @@ use super::steps::{self, Sent};
 use crate::sorted::VecSet;
 use chainring_model::kv::{Op, OpId, Outcome, Refusal};
 use chainring_model::ring::msg::{Accept, Invoke, Prepare};
-use chainring_model::ring::promises::{Arrival, Promises, Rule};
-use chainring_model::ring::{Floors, Gateway, Key, Msg, Node, RECENT, Ring, RingActor, RingState};
+use chainring_model::ring::{self, ActorState, Floors, Gateway, Key, Message, Node, RECENT, Ring};
 use chainring_model::ring::{Row, Timeouts, Timer, View};
 use chainring_model::store::{MapStore, Store};
-use chainring_model::{Without, shipped::RingActors};
+use chainring_model::{Without, shipped::Feature, shipped::RingActors};
 use stateright::{Model, Property};
-use std::time::Duration;
 
 type Disk = MapStore<Key, Row>;
 
@@ -33,54 +30,48 @@ pub(super) fn system() -> System {
          ballots each",
         1_509,
         Race,
-        &[("a quorum gives an absent key's version", Rule::AllAwaited, KNOWN)],
+        &[("a quorum gives an absent key's version", Feature::AwaitedPromises, KNOWN)],
     )
 }
 
-struct Race(Option<Rule>);
+struct Race(Option<Feature>);
 
 #[derive(Clone, Debug, Hash)]
 struct World {
-    states: Vec<RingState<Disk>>,
-    held: [Promises<Sent<Msg>>; 2],
-    requests: VecSet<Sent<Msg>>,
+    states: Vec<ActorState<Disk>>,
+    without: Option<Feature>,
+    requests: VecSet<Sent<Message>>,
     outcomes: Vec<Outcome>,
 }
 
 #[derive(Clone, Debug)]
 enum Action {
-    Deliver(Box<Sent<Msg>>),
+    Deliver(Box<Sent<Message>>),
     Retry(usize),
 }
 
-fn actor(id: usize) -> RingActor<Disk, Without> {
+fn actor(id: usize, without: Option<Feature>) -> ring::Actor<Disk, Without> {
     let build = RingActors::new(Timeouts::default(), RECENT, Without(None)).attempts(2);
+    let build = without.into_iter().fold(build, RingActors::without);
     match id {
-        0..REPLICAS => RingActor::Node(build.node(None)),
-        _ => RingActor::Gateway(build.gateway(vec![CLIENT.into()])),
+        0..REPLICAS => ring::Actor::Node(build.node(None)),
+        _ => ring::Actor::Gateway(build.gateway(vec![CLIENT.into()])),
     }
 }
 
 impl World {
-    fn deliver(&mut self, sent: Sent<Msg>) {
+    fn deliver(&mut self, sent: Sent<Message>) {
         let dst = sent.1;
-        steps::deliver(&actor(dst), &mut self.states[dst], sent)
+        steps::deliver(&actor(dst, self.without), &mut self.states[dst], sent)
             .into_iter()
             .for_each(|it| self.send(it));
     }
 
-    fn send(&mut self, sent: Sent<Msg>) {
-        let (src, dst, now) = (sent.0, sent.1, Duration::ZERO);
-        if let Msg::Return(it) = sent.2 {
+    fn send(&mut self, sent: Sent<Message>) {
+        if let Message::Return(it) = sent.2 {
             self.outcomes.push(it.outcome);
-        } else if dst < REPLICAS {
+        } else if sent.1 < REPLICAS {
             self.requests.insert(sent);
-        } else if let Some(arrival) = Arrival::of(&self.states[dst], &sent.2) {
-            let held = &mut self.held[dst - REPLICAS];
-            let passed = held.hold(src.into(), arrival, sent, now);
-            let all =
-                Vec::from_iter(passed.into_iter().chain(std::iter::from_fn(|| held.release(now))));
-            all.into_iter().for_each(|sent| self.deliver(sent));
         } else {
             self.deliver(sent);
         }
@@ -104,25 +95,25 @@ impl Model for Race {
             } else {
                 Gateway::init(&mut disk, view);
             }
-            steps::start(&actor(id), id, disk)
+            steps::start(&actor(id, self.0), id, disk)
         };
-        let (states, held) =
-            ((0..CLIENT).map(start).collect(), GATEWAYS.map(|_| Promises::new(self.0)));
-        let mut world = World { states, held, requests: VecSet::new(), outcomes: Vec::new() };
+        let states = (0..CLIENT).map(start).collect();
+        let mut world =
+            World { states, without: self.0, requests: VecSet::new(), outcomes: Vec::new() };
         for gateway in GATEWAYS {
             let id = OpId { gateway: gateway.into(), incarnation: 1, lane: 0, seq: 1 };
             world.send((
                 CLIENT,
                 gateway,
-                Msg::Invoke(Invoke { id, key: "lock".into(), op: Op::Create("x".into()) }),
+                Message::Invoke(Invoke { id, key: "lock".into(), op: Op::Create("x".into()) }),
             ));
         }
         vec![world]
     }
 
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
-        let is_second = |sent: &&Sent<Msg>| match &sent.2 {
-            Msg::Prepare(Prepare { ballot, .. }) | Msg::Accept(Accept { ballot, .. }) => {
+        let is_second = |sent: &&Sent<Message>| match &sent.2 {
+            Message::Prepare(Prepare { ballot, .. }) | Message::Accept(Accept { ballot, .. }) => {
                 ballot.n > 1
             }
             _ => false,
@@ -146,7 +137,8 @@ impl Model for Race {
                 world.deliver(*sent);
             }
             Action::Retry(id) => {
-                let sent = steps::fire(&actor(id), &mut world.states[id], id, &Timer::Backoff(0));
+                let sent =
+                    steps::fire(&actor(id, self.0), &mut world.states[id], id, &Timer::Backoff(0));
                 sent.into_iter().for_each(|sent| world.send(sent));
             }
         }

@@ -7,10 +7,8 @@ use chainring_model::chain::encoding::{Message, route};
 use chainring_model::chain::{self, ChainActor, ChainState};
 use chainring_model::coordinator::Msg::Report;
 use chainring_model::encoding::Route;
-use chainring_model::extension::{Extension, Packet};
-use chainring_model::grouping::Grouping;
 use chainring_model::kv::Op;
-use chainring_model::ring::{self, Content, RingActor};
+use chainring_model::ring;
 use chainring_model::store::Store;
 use chainring_model::{Mechanisms, membership};
 use stateright::actor::{Actor, Id};
@@ -89,30 +87,26 @@ impl<S: Store<chain::Key, chain::Row>, M: Mechanisms> Classified for ChainActor<
     }
 }
 
-impl<S: Store<ring::Key, ring::Row>, M: Mechanisms> Classified for RingActor<S, M> {
-    fn message(_: &Self::State, _: Id, _: Id, msg: &ring::Msg, _: bool) -> String {
-        if let ring::Msg::Invoke(invoke) = msg { invocation(&invoke.op) } else { decoded(msg) }
-    }
-
-    fn is_report(&self, msg: &ring::Msg) -> bool {
-        matches!((self, msg), (RingActor::Coordinator(_), ring::Msg::Views(Report(_))))
-    }
-}
-
 /// A group has the kind of its keys' messages.
-impl<S: Store<ring::Key, ring::Row>, M: Mechanisms> Classified for Grouping<S, M> {
-    fn message(state: &Self::State, src: Id, dst: Id, msg: &Self::Msg, is_sent: bool) -> String {
-        match (msg, msg.singles(|_| Content::default()).first()) {
-            (_, Some(msg)) => RingActor::<S, M>::message(&state.ring, src, dst, msg, is_sent),
-            (Packet::Extension(Extension::ReadKeys(_)), _) => "Read".to_string(),
-            (Packet::Extension(Extension::Votes(_)), _) => "Vote".to_string(),
-            (Packet::Extension(Extension::PromiseKeys(_)), _) => "Promise".to_string(),
-            _ => kind(msg),
+impl<S: Store<ring::Key, ring::Row>, M: Mechanisms> Classified for ring::Actor<S, M> {
+    fn message(_: &Self::State, _: Id, _: Id, msg: &ring::Message, _: bool) -> String {
+        if let [first, ..] = msg.invocations() {
+            return invocation(&first.op);
         }
+        let name = match msg {
+            ring::Message::ReadKeys(_) => "Read",
+            ring::Message::Votes(_) => "Vote",
+            ring::Message::PrepareKeys(_) => "Prepare",
+            ring::Message::PromiseKeys(_) => "Promise",
+            ring::Message::AcceptKeys(_) => "Accept",
+            ring::Message::AcceptedKeys(_) => "Accepted",
+            other => return decoded(other),
+        };
+        name.to_string()
     }
 
-    fn is_report(&self, msg: &Self::Msg) -> bool {
-        msg.released().is_some_and(|msg| self.actor.is_report(msg))
+    fn is_report(&self, msg: &ring::Message) -> bool {
+        matches!((self, msg), (ring::Actor::Coordinator(_), ring::Message::Views(Report(_))))
     }
 }
 

@@ -4,18 +4,20 @@ use super::handlers;
 use crate::history::batches;
 use crate::machine::single;
 use crate::refinement;
-use crate::source::Handler;
+use crate::source::{Handler, identifier};
 use chainring_model::chain::encoding::{self, Message};
 use chainring_model::chain::msg::{Ack, Durable, Invoke, Reply, Request, Return, Update};
 use chainring_model::chain::{self, ChainActor, ChainState};
 use chainring_model::coordinator::msg::Install;
 use chainring_model::coordinator::{self, Coordinator, CoordinatorState, StateOf};
 use chainring_model::encoding::{Route, print_decoded};
+use chainring_model::internal::singles;
 use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal, Value};
 use chainring_model::mechanism::Mechanisms;
 use chainring_model::membership::{self, Member};
+use chainring_model::ring::group::PromiseKeys;
 use chainring_model::ring::msg::{Accept, Prepare, Promise, Read, Rows, Vote};
-use chainring_model::ring::{self, RingActor, RingState};
+use chainring_model::ring::{self, ActorState};
 use chainring_model::store::Store;
 use stateright::actor::{Actor, Envelope, Id};
 
@@ -358,80 +360,86 @@ fn ring_view(view: &ring::View) -> String {
     }
 }
 
-impl<S, M> Depict for RingActor<S, M>
+impl<S, M> Depict for ring::Actor<S, M>
 where
     S: Store<ring::Key, ring::Row>,
     M: Mechanisms,
 {
-    fn marks(before: &RingState<S>, after: &RingState<S>) -> Vec<String> {
+    fn marks(before: &ActorState<S>, after: &ActorState<S>) -> Vec<String> {
         match (before, after) {
-            (RingState::Node(before), RingState::Node(after)) => {
+            (ActorState::Node(before), ActorState::Node(after)) => {
                 let mut marks = changed(Some(&before.view), &after.view, |it| ring_view(it));
                 if marks.is_empty() && before.store != after.store {
                     marks.push("saves".to_string()); // it saved a promise or a value
                 }
                 marks
             }
-            (RingState::Gateway(before), RingState::Gateway(after)) => {
+            (ActorState::Gateway(before), ActorState::Gateway(after)) => {
                 changed(Some(&before.view), &after.view, |it| ring_view(it))
             }
-            (RingState::Coordinator(before), RingState::Coordinator(after)) => {
+            (ActorState::Coordinator(before), ActorState::Coordinator(after)) => {
                 of_coordinator(Some(before), after, ring_view)
             }
             _ => Vec::new(),
         }
     }
 
-    fn operation(msg: &ring::Msg) -> Option<OperationEvent> {
-        if let ring::Msg::Invoke(ring::msg::Invoke { id, key, op }) = msg {
+    fn operation(msg: &ring::Message) -> Option<OperationEvent> {
+        if let [ring::msg::Invoke { id, key, op }, ..] = msg.invocations() {
             let (key, op) = single::operation(op).unwrap_or((key.clone(), op.clone()));
             return Some(OperationEvent::Begins(*id, key, op));
         }
-        if let ring::Msg::Return(returned) = msg {
+        if let ring::Message::Return(returned) = msg {
             Some(OperationEvent::ends(returned))
         } else {
             None
         }
     }
 
-    fn print(msg: &ring::Msg, route: Route) -> String {
-        let decoded = ring::encoding::Message::decode(msg, route);
-        decoded.map_or_else(|| print_decoded(msg), |decoded| print_decoded(&decoded))
+    fn print(msg: &ring::Message, _: Route) -> String {
+        print_decoded(msg)
     }
 
-    fn route(_: Id, _: Id, receiver: &RingState<S>) -> Route {
-        if matches!(receiver, RingState::Script(_)) { Route::ToClient } else { Route::ToPeer }
-    }
-
-    fn label(msg: &ring::Msg) -> Option<String> {
+    fn label(msg: &ring::Message) -> Option<String> {
         let held = |value: &Option<Value>| match value {
             Some(value) => value.escape_ascii().to_string(),
             None => "absent".to_string(),
         };
-        if let ring::Msg::Views(coordinator::Msg::Install(Install { view })) = msg {
+        if let ring::Message::Views(coordinator::Msg::Install(Install { view })) = msg {
             return Some(format!("Install {}", ring_view(view)));
         }
-        if let ring::Msg::Vote(Vote { value, .. }) = msg {
+        if let ring::Message::Vote(Vote { value, .. }) = msg {
             return Some(format!("Vote: {}", held(value)));
         }
-        if let ring::Msg::Prepare(Prepare { key, .. }) = msg {
+        if let ring::Message::Prepare(Prepare { key, .. }) = msg {
             return Some(format!("Prepare {}", key.escape_ascii()));
         }
-        if let ring::Msg::Promise(Promise { content, .. }) = msg {
+        if let ring::Message::Promise(Promise { content, .. }) = msg {
             return Some(format!("Promise: {}", held(&content.value)));
         }
-        if let ring::Msg::Accept(Accept { key, content, .. }) = msg {
+        if let ring::Message::Accept(Accept { key, content, .. }) = msg {
             return Some(format!("Accept {} = {}", key.escape_ascii(), held(&content.value)));
         }
-        if let ring::Msg::Rows(Rows { rows, .. }) = msg {
+        if let ring::Message::Rows(Rows { rows, .. }) = msg {
             let keys: Vec<_> = rows.iter().map(|row| row.key.escape_ascii().to_string()).collect();
             let keys = if keys.is_empty() { "none".to_string() } else { keys.join(" ") };
             return Some(format!("Rows: {keys}"));
         }
-        if let ring::Msg::Fetch(_) = msg {
+        if let ring::Message::Fetch(_) = msg {
             return Some("Fetch".to_string());
         }
-        if let ring::Msg::Accepted(_) = msg { Some("Accepted".to_string()) } else { None }
+        match msg {
+            ring::Message::Accepted(_) => Some("Accepted".to_string()),
+            ring::Message::PromiseKeys(answer) => Some(label_promises(answer)),
+            ring::Message::PrepareKeys(_)
+            | ring::Message::AcceptKeys(_)
+            | ring::Message::AcceptedKeys(_) => {
+                let labels: Vec<_> = singles(msg).iter().map(Self::label).collect::<Option<_>>()?;
+                let details = Vec::from_iter(labels.iter().map(|it| &it[identifier(it).len()..]));
+                Some(identifier(&format!("{msg:?}")).to_string() + &details.join(","))
+            }
+            _ => None,
+        }
     }
 
     fn handler(call: &refinement::Call<'_, Self>) -> Option<Handler> {
@@ -440,43 +448,54 @@ where
 
     fn letter(&self) -> char {
         match self {
-            RingActor::Node(_) => 'n',
-            RingActor::Gateway(_) => 'g',
-            RingActor::Script(_) => 's',
-            RingActor::Coordinator(_) => 'c',
-            RingActor::Oracle(_) => 'o',
-            RingActor::Member(_) => 'm',
+            ring::Actor::Node(_) => 'n',
+            ring::Actor::Gateway(_) => 'g',
+            ring::Actor::Script(_) => 's',
+            ring::Actor::Coordinator(_) => 'c',
+            ring::Actor::Oracle(_) => 'o',
+            ring::Actor::Member(_) => 'm',
+            _ => 'a',
         }
     }
 
     fn is_client(&self) -> bool {
-        matches!(self, RingActor::Script(_))
+        matches!(self, ring::Actor::Script(_))
     }
 
-    fn stages_of_message(Envelope { src, msg, .. }: Envelope<&ring::Msg>) -> Vec<Stage> {
-        if let ring::Msg::Invoke(invoke) = msg {
-            return vec![Stage::Waits(invoke.id)];
-        }
-        if let ring::Msg::Read(Read { id, .. })
-        | ring::Msg::Prepare(Prepare { id, .. })
-        | ring::Msg::Accept(Accept { id, .. }) = msg
-        {
-            return vec![Stage::Begins(*id)];
-        }
-        let ring::Msg::Scan(scan) = msg else { return Vec::new() };
-        listing_begins(src, scan.ticket)
+    fn stages_of_message(Envelope { src, msg, .. }: Envelope<&ring::Message>) -> Vec<Stage> {
+        let stages = singles(msg).into_iter().flat_map(|msg| match msg {
+            ring::Message::Invoke(invoke) => vec![Stage::Waits(invoke.id)],
+            ring::Message::Read(Read { id, .. })
+            | ring::Message::Prepare(Prepare { id, .. })
+            | ring::Message::Accept(Accept { id, .. }) => vec![Stage::Begins(id)],
+            ring::Message::Scan(scan) => listing_begins(src, scan.ticket),
+            _ => Vec::new(),
+        });
+        stages.collect()
     }
 
     /// Ends a key listing once the client has merged the replicas' pages. A key on which the
     /// replicas disagree is shown with a question mark.
-    fn stages_of_change(&self, id: Id, _: &RingState<S>, after: &RingState<S>) -> Vec<Stage> {
-        let RingState::Script(after) = after else { return Vec::new() };
+    fn stages_of_change(&self, id: Id, _: &ActorState<S>, after: &ActorState<S>) -> Vec<Stage> {
+        let ActorState::Script(after) = after else { return Vec::new() };
         let Some((ticket, found)) = &after.found else { return Vec::new() };
         let spell = |(key, is_agreed): &(Key, bool)| {
             format!("{}{}", key.escape_ascii(), if *is_agreed { "" } else { "?" })
         };
         listing_ends(id, *ticket, &found.iter().map(spell).collect::<Vec<_>>(), 0)
     }
+}
+
+fn label_promises(answer: &PromiseKeys) -> String {
+    let promised = answer.promises.iter().map(|promise| match &promise.content {
+        None => "as known".to_string(),
+        Some(content) => match &content.value {
+            None => "absent".to_string(),
+            Some(value) => value.escape_ascii().to_string(),
+        },
+    });
+    let delayed = answer.delayed.iter().map(|_| "after a sync".to_string());
+    format!("PromiseKeys: {}", Vec::from_iter(promised.chain(delayed)).join(", "))
 }
 
 impl<S, M> Depict for Coordinator<chain::View, S, M>

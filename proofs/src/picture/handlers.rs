@@ -4,8 +4,9 @@ use crate::refinement::{Call, Event};
 use crate::source::{Handler, identifier};
 use chainring_model::chain::encoding::{self, Message};
 use chainring_model::chain::{self, ChainActor, ChainState};
+use chainring_model::internal::is_of_other_epoch;
 use chainring_model::mechanism::Mechanisms;
-use chainring_model::ring::{self, RingActor, RingState};
+use chainring_model::ring;
 use chainring_model::store::Store;
 use stateright::actor::Actor;
 use std::fmt::Debug;
@@ -31,25 +32,23 @@ where
     handler
 }
 
-pub(super) fn of_ring<S, M>(call: &Call<'_, RingActor<S, M>>) -> Option<Handler>
+pub(super) fn of_ring<S, M>(call: &Call<'_, ring::Actor<S, M>>) -> Option<Handler>
 where
     S: Store<ring::Key, ring::Row>,
     M: Mechanisms,
 {
-    let is_of_views = matches!(call.event, Event::Deliver(_, ring::Msg::Views(_)));
+    let is_of_views = matches!(call.event, Event::Deliver(_, ring::Message::Views(_)));
     let entries = if is_of_views { ["on_views"; 3] } else { ENTRIES };
-    Some(match (call.actor, &call.event, call.before) {
-        (RingActor::Node(node), Event::Deliver(_, msg), RingState::Node(state))
-            if node.other_epoch(state, msg).is_some() =>
-        {
+    Some(match (call.actor, &call.event) {
+        (_, Event::Deliver(_, msg)) if is_of_other_epoch(call.actor, call.before, msg) => {
             Handler { module: "ring/node", function: "on_other_epoch", variant: None }
         }
-        (RingActor::Node(_), ..) => of_module("ring/node", entries, call),
-        (RingActor::Gateway(_), ..) => of_module("ring/gateway", entries, call),
-        (RingActor::Script(_), ..) => of_module("ring/script", ENTRIES, call),
-        (RingActor::Oracle(_), ..) => of_module("ring/oracle", ENTRIES, call),
-        (RingActor::Coordinator(_), ..) => of_coordinator(call),
-        (RingActor::Member(_), ..) => return None, // it has no specification
+        (ring::Actor::Node(_), ..) => of_module("ring/node", entries, call),
+        (ring::Actor::Gateway(_), ..) => of_module("ring/gateway", entries, call),
+        (ring::Actor::Script(_), ..) => of_module("ring/script", ENTRIES, call),
+        (ring::Actor::Oracle(_), ..) => of_module("ring/oracle", ENTRIES, call),
+        (ring::Actor::Coordinator(_), ..) => of_coordinator(call),
+        _ => return None, // the failure detector has no specification
     })
 }
 

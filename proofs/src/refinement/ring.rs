@@ -17,11 +17,11 @@
 //! | it returns an outcome that comes from a value | `finish` |
 //! | a coordinator proposes a view of its own choice | `decide` |
 //!
-//! A group's call is checked as one call for each of its keys: see `ring/groups.rs`.
+//! A group's call is checked as one call for each of its keys: see `ring/calls.rs`.
 
+pub(crate) mod calls;
 mod facts;
 mod gateway;
-mod groups;
 mod keys;
 mod node;
 mod operation;
@@ -29,16 +29,14 @@ mod recent;
 mod replica;
 mod views;
 
-pub use groups::map_groups;
+pub use crate::compat::ring_actors::{map, map_groups};
 
-use super::coordinators::Embedding;
-use super::{Call, Event, Exemption, Steps, Verdict};
+use super::{Exemption, Steps, Verdict};
 use chainring_model::Mechanisms;
 use chainring_model::coordinator::{self, RECOVERY_GAP};
-use chainring_model::ring::{Key, Machine, Msg, Nested, RingActor, RingState, Row, Timer, View};
+use chainring_model::ring::{Actor, Key, Machine, Message, Row, Timer, View};
 use chainring_model::store::Store;
-use gateway::Gateway;
-use replica::{Replica, Rows};
+use replica::Rows;
 use stateright::actor::Id;
 
 /// The kinds of calls that leave this specification.
@@ -66,74 +64,20 @@ struct Exchange<'a> {
     recent: u64,
     machine: Option<&'a dyn Machine>,
     is_start: bool,
-    received: Option<(Id, &'a Msg)>,
+    received: Option<(Id, &'a Message)>,
     timer: Option<&'a Timer>,
-    sent: Vec<&'a Msg>,
+    sent: Vec<&'a Message>,
     saved: Option<&'a dyn Rows>,
     /// The received messages of all keys in the call's group, which have checks of their own.
-    group: &'a [&'a Msg],
-}
-
-/// Checks a call of any actor of a ring.
-pub fn map<S: Store<Key, Row>, M: Mechanisms>(
-    call: &Call<'_, RingActor<S, M>>,
-    steps: &mut Steps,
-) -> Verdict {
-    let Some(view) = call.after.view() else { return steps.skip() };
-    let (disk, received, timer) = match call.event {
-        Event::Start(store) => (store, None, None),
-        Event::Deliver(src, msg) => (None, Some((src, msg)), None),
-        Event::Timeout(timer) => (None, None, Some(timer)),
-    };
-    let is_start = matches!(call.event, Event::Start(_));
-    let sent = call.sent().map(|(_, msg)| msg).collect();
-    let saved = call.saved().map(|store| store as &dyn Rows);
-    let io =
-        Exchange { is_start, received, timer, sent, saved, ..Exchange::of(call.id, call.actor) };
-    let mut proposed = None;
-    if let RingActor::Coordinator(coordinator) = call.actor {
-        let embedding: Embedding<RingActor<S, M>, View, Nested<S>> = Embedding {
-            state: |it| if let RingState::Coordinator(it) = it { Some(it) } else { None },
-            msg: |it| if let Msg::Views(it) = it { Some(it) } else { None },
-            timer: |it| if let Timer::Views(it) = it { Some(it) } else { None },
-            store: |it| Nested(it.clone()),
-        };
-        proposed = embedding.map(call, coordinator.is_reconfigurable(), steps)?;
-    }
-    steps.of("ring");
-    match (Some(call.before).filter(|_| !is_start), call.after) {
-        (None, RingState::Node(after)) => match disk.and_then(|disk| Replica::read(disk)) {
-            Some(before) => node::map(&io, &before, &Replica::of(after), steps),
-            None => steps.need("a node starts from its store", false),
-        },
-        (Some(RingState::Node(before)), RingState::Node(after)) => {
-            node::map(&io, &Replica::of(before), &Replica::of(after), steps)
-        }
-        (None, RingState::Gateway(after)) => {
-            gateway::start(&io, disk.map(|disk| disk as &dyn Rows), &Gateway::of(after), steps)
-        }
-        (Some(RingState::Gateway(before)), RingState::Gateway(after)) => {
-            gateway::map(&io, &Gateway::of(before), &Gateway::of(after), steps)
-        }
-        (Some(RingState::Coordinator(before)), RingState::Coordinator(after)) => {
-            let reports = [&before.reports, &after.reports].map(views::of_coordinator);
-            views::map(&io, &before.decided, proposed.as_ref(), reports, steps)
-        }
-        (Some(RingState::Oracle(before)), RingState::Oracle(after)) => {
-            let next = Some(view).filter(|view| **view != before.view);
-            views::map(&io, &before.view, next, [before, after].map(views::of_oracle), steps)
-        }
-        (None, RingState::Coordinator(_)) => Ok(()),
-        _ => steps.skip(),
-    }
+    group: &'a [&'a Message],
 }
 
 impl Exchange<'_> {
     /// Returns an actor's settings, without any input or output.
-    fn of<S: Store<Key, Row>, M: Mechanisms>(id: Id, actor: &RingActor<S, M>) -> Self {
+    fn of<S: Store<Key, Row>, M: Mechanisms>(id: Id, actor: &Actor<S, M>) -> Self {
         let (recent, machine) = match actor {
-            RingActor::Node(node) => (node.recent(), None),
-            RingActor::Gateway(gateway) => gateway.settings(),
+            Actor::Node(node) => (node.recent(), None),
+            Actor::Gateway(gateway) => gateway.settings(),
             _ => (0, None),
         };
         let (is_start, received, timer, sent, saved, group) = Default::default();
@@ -143,8 +87,8 @@ impl Exchange<'_> {
 
     /// Checks that a node or a gateway installs and passes on only views that it was sent.
     fn follows_views(&self, before: &View, after: &View, steps: &Steps) -> Verdict {
-        fn announced(msg: &Msg) -> Option<&View> {
-            let Msg::Views(coordinator::Msg::Install(install)) = msg else { return None };
+        fn announced(msg: &Message) -> Option<&View> {
+            let Message::Views(coordinator::Msg::Install(install)) = msg else { return None };
             Some(&install.view)
         }
         let received = self.received.and_then(|(_, msg)| announced(msg));

@@ -1,29 +1,28 @@
 //! The actor of the ring's built-in models: a node's own actor, or a modelled client.
 
 mod depict;
-mod history;
-mod obsolete;
 
 use super::pipeline::{Pipeline, Progress};
 use super::traffic::Traffic;
+use super::world::ProofStore;
 use super::world::access::AnyActor;
-use super::world::{ProofActor, ProofStore};
 use crate::checker::model::Checked;
 use crate::history::History;
-use crate::refinement::ring::map_groups;
+use crate::refinement::ring::calls::map_call;
 use crate::refinement::{Call, Event, Steps, Verdict};
 use chainring_model::Without;
-use chainring_model::extension::{Extension, Packet};
-use chainring_model::grouping::{Grouping, GroupingState};
+use chainring_model::internal::is_obsolete_until_restart;
+use chainring_model::prune::Prune;
 use chainring_model::release::Release;
-use chainring_model::ring::{Content, Memory, Msg, Phase, RingState, Timer};
+use chainring_model::ring::{self, ActorState, Message, Timer};
+use chainring_model::store::Store;
 use stateright::actor::{Command, Id, Out};
 use std::borrow::Cow;
 use std::fmt::{self, Debug, Formatter};
 use std::hash::{Hash, Hasher};
 
 /// The actor that a node runs, with a store in memory.
-pub(crate) type NodeActor = Grouping<ProofStore, Without>;
+pub(crate) type NodeActor = ring::Actor<ProofStore, Without>;
 
 /// A built-in model of a ring.
 pub(crate) type Model = Checked<Actor, History>;
@@ -35,6 +34,10 @@ pub(crate) struct Actor {
     /// The client that takes the place of a script, and works on several keys at once.
     pub pipeline: Option<Pipeline>,
     pub traffic: Traffic,
+    /// The replica in the actor's process.
+    pub own: Id,
+    /// Whether a replica restarts as a release that knows no ceiling.
+    pub is_downgraded: bool,
     /// Whether the model lets this actor crash.
     pub may_crash: bool,
 }
@@ -42,7 +45,7 @@ pub(crate) struct Actor {
 /// An actor's state. Only a pipeline has progress.
 #[derive(Clone, PartialEq)]
 pub(crate) struct State {
-    pub grouping: GroupingState<ProofStore>,
+    pub role: ActorState<ProofStore>,
     progress: Progress,
 }
 
@@ -52,13 +55,13 @@ impl Actor {
         &self,
         state: &mut Cow<'_, State>,
         out: &mut Out<Actor>,
-        handle: impl FnOnce(&mut Cow<'_, GroupingState<ProofStore>>, &mut Out<NodeActor>),
+        handle: impl FnOnce(&mut Cow<'_, ActorState<ProofStore>>, &mut Out<NodeActor>),
     ) {
-        let mut part = Cow::Borrowed(&state.grouping);
+        let mut part = Cow::Borrowed(&state.role);
         let mut commands = Out::new();
         handle(&mut part, &mut commands);
-        if let Cow::Owned(grouping) = part {
-            *state = Cow::Owned(State { grouping, progress: Progress::default() });
+        if let Cow::Owned(role) = part {
+            *state = Cow::Owned(State { role, progress: Progress::default() });
         }
         self.pass_on(commands, out);
     }
@@ -67,34 +70,19 @@ impl Actor {
     /// group.
     fn pass_on(&self, commands: Out<NodeActor>, out: &mut Out<Actor>) {
         let commands = commands.into_iter().map(|command| match command {
-            Command::Send(dst, Packet::Released(Msg::Invoke(invoke)))
+            Command::Send(dst, Message::Invoke(invoke))
                 if self.traffic.has_groups() && Traffic::may_be_grouped(&invoke.op) =>
             {
-                Command::Send(dst, Packet::Extension(Extension::InvokeKeys(vec![invoke])))
+                Command::Send(dst, Message::InvokeKeys(vec![invoke]))
             }
             command => command,
         });
         out.append(&mut commands.collect::<Out<Actor>>());
     }
-
-    /// Returns whether the model's network loses this message.
-    fn is_lost(&self, state: &State, msg: &Packet<Msg>) -> bool {
-        let (Some(Msg::Refuse(refuse)), RingState::Gateway(gateway)) =
-            (msg.released(), &state.grouping.ring)
-        else {
-            return false;
-        };
-        let is_awaited = matches!(
-            gateway.pending(&refuse.id).map(|pending| &pending.phase),
-            Some(Phase::Preparing { ballot, .. } | Phase::Accepting { ballot, .. })
-                if *ballot == refuse.ballot
-        );
-        !is_awaited && self.traffic == Traffic::Single
-    }
 }
 
 impl stateright::actor::Actor for Actor {
-    type Msg = Packet<Msg>;
+    type Msg = Message;
     type Timer = Timer;
     type State = State;
     type Storage = ProofStore;
@@ -105,12 +93,13 @@ impl stateright::actor::Actor for Actor {
         if let Some(client) = &self.pipeline {
             let sent = client.invoke_next(&mut progress);
             sent.into_iter().for_each(|msg| out.send(client.gateway, msg));
-            return State { grouping: RingState::Stopped.into(), progress };
+            return State { role: ActorState::Stopped, progress };
         }
         let mut commands = Out::new();
-        let grouping = self.node.on_start(id, storage, &mut commands);
+        let readable = self.is_downgraded.then(|| storage.clone().map(without_ceiling));
+        let role = self.node.on_start(id, readable.as_ref().unwrap_or(storage), &mut commands);
         self.pass_on(commands, out);
-        State { grouping, progress }
+        State { role, progress }
     }
 
     fn on_msg(
@@ -118,11 +107,10 @@ impl stateright::actor::Actor for Actor {
         id: Id,
         state: &mut Cow<'_, State>,
         src: Id,
-        msg: Packet<Msg>,
+        msg: Message,
         out: &mut Out<Self>,
     ) {
         match &self.pipeline {
-            None if self.is_lost(state, &msg) => {}
             None => {
                 self.delegate(state, out, |state, out| self.node.on_msg(id, state, src, msg, out));
             }
@@ -144,7 +132,7 @@ impl stateright::actor::Actor for Actor {
 }
 
 impl Release for Actor {
-    fn leaves_at_once(&self, src: Id, dst: Id, msg: &Packet<Msg>) -> bool {
+    fn leaves_at_once(&self, src: Id, dst: Id, msg: &Message) -> bool {
         self.node.leaves_at_once(src, dst, msg)
     }
 
@@ -153,68 +141,62 @@ impl Release for Actor {
     }
 }
 
+impl Prune for Actor {
+    fn is_obsolete(&self, id: Id, state: &State, src: Id, msg: &Message) -> bool {
+        match self.pipeline {
+            Some(_) => false,
+            None if self.may_crash => self.node.is_obsolete(id, &state.role, src, msg),
+            None => is_obsolete_until_restart(&self.node, id, &state.role, src, msg),
+        }
+    }
+}
+
 impl AnyActor for Actor {
-    fn role(&self) -> &ProofActor {
-        &self.node.actor
+    fn role(&self) -> Cow<'_, NodeActor> {
+        Cow::Borrowed(&self.node)
     }
 
     fn asks_first(&self) -> Option<Id> {
-        self.traffic.has_groups().then_some(self.node.own)
+        self.traffic.has_groups().then_some(self.own)
     }
 
     fn is_finished(&self, state: &State) -> bool {
-        match &self.pipeline {
-            Some(client) => client.is_finished(&state.progress),
-            None => self.role().is_finished(&state.grouping.ring),
+        match (&self.pipeline, &self.node, &state.role) {
+            (Some(client), ..) => client.is_finished(&state.progress),
+            (_, NodeActor::Script(script), ActorState::Script(state)) => script.is_finished(state),
+            _ => true,
         }
     }
 
-    fn state(state: &State) -> &RingState<ProofStore> {
-        &state.grouping.ring
+    fn state(state: &State) -> &ActorState<ProofStore> {
+        &state.role
     }
 
-    fn with_state(state: &State, ring: RingState<ProofStore>) -> State {
-        let memory = state.grouping.memory.clone();
-        State { grouping: GroupingState { ring, memory }, progress: state.progress.clone() }
+    fn with_state(state: &State, role: ActorState<ProofStore>) -> State {
+        State { role, progress: state.progress.clone() }
     }
 
-    fn memory(state: &State) -> Option<&Memory> {
-        Some(&state.grouping.memory)
+    fn message(msg: &Message) -> &Message {
+        msg
     }
 
-    fn single(msg: &Packet<Msg>) -> Option<&Msg> {
-        msg.released()
-    }
-
-    fn extension(msg: &Packet<Msg>) -> Option<&Extension> {
-        let Packet::Extension(msg) = msg else { return None };
-        Some(msg)
-    }
-
-    fn wrap(msg: Msg) -> Packet<Msg> {
-        Packet::Released(msg)
+    fn wrap(msg: Message) -> Message {
+        msg
     }
 }
 
 impl State {
-    fn used_memory(&self) -> Option<&Memory> {
-        Some(&self.grouping.memory).filter(|memory| **memory != Memory::default())
-    }
-
     fn used_progress(&self) -> Option<&Progress> {
         Some(&self.progress).filter(|progress| **progress != Progress::default())
     }
 }
 
 impl Debug for State {
-    /// Prints only the parts that the actor uses.
+    /// Prints only the part that the actor uses.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match (self.used_progress(), self.used_memory(), &self.grouping.ring) {
-            (Some(progress), ..) => progress.fmt(f),
-            (None, Some(memory), RingState::Node(node)) => {
-                f.debug_tuple("Node").field(node).field(memory).finish()
-            }
-            (None, _, ring) => ring.fmt(f),
+        match self.used_progress() {
+            Some(progress) => progress.fmt(f),
+            None => self.role.fmt(f),
         }
     }
 }
@@ -223,15 +205,16 @@ impl Hash for State {
     /// Hashes only the parts that the actor uses. Symmetry reduction picks states by their hashes,
     /// so a model without groups then has as many states with the released actor.
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        self.grouping.ring.hash(hasher);
-        self.used_memory().inspect(|memory| memory.hash(hasher));
+        self.role.hash(hasher);
         self.used_progress().inspect(|progress| progress.hash(hasher));
     }
 }
 
-/// Returns the messages of a group's keys. A promise's content may be left out.
-fn singles(msg: &Packet<Msg>) -> Vec<Msg> {
-    msg.singles(|_| Content::default())
+/// Returns the rows of a replica's store that a release without groups knows.
+fn without_ceiling(mut store: ProofStore) -> ProofStore {
+    store.delete(&ring::Key::Started);
+    assert_eq!(ring::Memory::ceiling_in(|key| store.get(key)), None, "the ceiling has this key");
+    store
 }
 
 impl<'a> Call<'a, Actor> {
@@ -247,8 +230,8 @@ impl<'a> Call<'a, Actor> {
             actor: &actor.node,
             id,
             event,
-            before: &before.grouping,
-            after: &after.grouping,
+            before: &before.role,
+            after: &after.role,
             out,
         })
     }
@@ -257,7 +240,7 @@ impl<'a> Call<'a, Actor> {
 /// Checks a call against the specifications.
 pub(super) fn map(call: &Call<'_, Actor>, steps: &mut Steps) -> Verdict {
     match call.of_node() {
-        Some(call) => map_groups(&call, steps),
+        Some(call) => map_call(&call, steps),
         None => steps.skip(),
     }
 }

@@ -68,7 +68,7 @@ pub use purged_is_chosen::is_purged_chosen;
 pub use refused_for_good::{is_refused_for_good, refused_for_good};
 
 use super::world::access::{AnyActor, AnyModel, SystemOf};
-use super::world::{DEFAULT_RECENT, RingModel, StoredNode, SystemAccess};
+use super::world::{Access, DEFAULT_RECENT, StoredNode};
 use crate::checker::intern::{Interned, Mix, QuickMap, fingerprint};
 use chainring_model::kv::Key;
 use chainring_model::ring::msg::Accept;
@@ -82,12 +82,7 @@ use std::rc::Rc;
 
 /// Returns the properties of a ring whose registers record their last `recent` operations. Panics
 /// unless `recent` is a value that models use: 1, 2, 3 or 8.
-pub fn of_ring(recent: usize) -> Vec<Property<RingModel>> {
-    of_any_ring(recent)
-}
-
-/// Does the same as [`of_ring`] for either type of actor.
-pub(super) fn of_any_ring<W: AnyModel>(recent: usize) -> Vec<Property<W>> {
+pub(crate) fn of_any_ring<W: AnyModel>(recent: usize) -> Vec<Property<W>> {
     match recent {
         1 => properties::<W, 1>(),
         2 => properties::<W, 2>(),
@@ -162,7 +157,7 @@ fn judge<A: AnyActor>(system: &SystemOf<A>, recent: usize) -> ContentVerdicts {
     for store in system.actor_storages.iter().flatten() {
         Interned::address(*store).hash(&mut hasher);
     }
-    for envelope in system.network.iter().filter(|it| !A::proposals(&it.msg).is_empty()) {
+    for envelope in system.network.iter().filter(|it| !A::message(&it.msg).proposals().is_empty()) {
         Interned::address(envelope.msg).hash(&mut hasher);
     }
     let digest = hasher.finish();
@@ -188,7 +183,7 @@ fn judge<A: AnyActor>(system: &SystemOf<A>, recent: usize) -> ContentVerdicts {
 /// Returns whether `judge` holds for every register content that a node has accepted or that is
 /// proposed in flight.
 fn contents(
-    system: &impl SystemAccess,
+    system: &impl Access,
     nodes: &[Rc<StoredNode>],
     mut judge: impl FnMut(&Key, Ballot, &Content) -> bool,
 ) -> bool {

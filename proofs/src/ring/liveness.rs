@@ -22,17 +22,18 @@ use super::actor::{Actor, Model};
 use super::setup::{Client, CrashTargets, InitialRegister, Setup};
 use super::traffic::Traffic;
 use super::world::access::{AnyActor, StateOf, SystemOf, state_of};
-use super::world::{EPOCH, ProofActor, RingModel, SystemAccess, decided, installed};
+use super::world::{Access, EPOCH, ProofActor, RingModel, decided, installed};
 use crate::checker::checked::{ActionOf, Checked};
 use crate::checker::entry::{Entry, Steps};
 use crate::checker::liveness::{Deed, DeedOf, Fair};
 use crate::checker::reduce::Pruning;
 use crate::claim::Claim;
 use crate::history::{History, Recorder};
+use crate::ring::actor::NodeActor;
 use chainring_model::Without;
 use chainring_model::coordinator;
 use chainring_model::kv::Op;
-use chainring_model::ring::{Msg, Report, RingActor, RingState, Timer, View};
+use chainring_model::ring::{ActorState, Message, Report, Timer, View};
 use stateright::actor::{ActorModelAction, Id};
 use std::sync::Arc;
 
@@ -65,7 +66,7 @@ impl Setup {
         let mut fair =
             Fair::new(move |state: &StateOf<A>, deed: &DeedOf<A>| this.is_due(&state.system, deed));
         fair = fair.instant(|msg| {
-            matches!(A::single(msg), Some(Msg::Views(coordinator::Msg::Ask(_)) | Msg::Fetch(_)))
+            matches!(A::message(msg), Message::Views(coordinator::Msg::Ask(_)) | Message::Fetch(_))
         });
         let actors: Arc<[A]> = model.actors().into();
         if !self.clients.is_empty() {
@@ -99,12 +100,12 @@ impl Setup {
         let state = |id: &Id| state_of(system, *id);
         match action {
             ActorModelAction::Timeout(id, Timer::Views(_)) => {
-                matches!(state(id), RingState::Coordinator(state) if state.proposal.is_none())
+                matches!(state(id), ActorState::Coordinator(state) if state.proposal.is_none())
             }
-            ActorModelAction::Deliver { dst, msg, .. } => match (state(dst), A::single(msg)) {
+            ActorModelAction::Deliver { dst, msg, .. } => match (state(dst), A::message(msg)) {
                 (
-                    RingState::Coordinator(state),
-                    Some(Msg::Views(coordinator::Msg::Report(Report::Members { .. }))),
+                    ActorState::Coordinator(state),
+                    Message::Views(coordinator::Msg::Report(Report::Members { .. })),
                 ) => state.decided.epoch < EPOCH + self.views,
                 _ => true,
             },
@@ -119,7 +120,7 @@ impl Setup {
             Deed::Syncs(_) => true,
             Deed::Fires(id, Timer::Decide(_)) => {
                 let state = state_of(system, *id);
-                matches!(state, RingState::Oracle(state) if !state.view.is_stable())
+                matches!(state, ActorState::Oracle(state) if !state.view.is_stable())
             }
             Deed::Recovers(id) => self.ring.len() < 3 || usize::from(*id) >= self.nodes,
             Deed::Fires(_, Timer::Deadline(_)) | Deed::Crashes(..) | Deed::Arrives(_) => false,
@@ -132,21 +133,21 @@ impl Setup {
 /// has run out of attempts does not count.
 fn is_waiting<A: AnyActor>(actors: &[A], state: &StateOf<A>) -> bool {
     let system = &state.system;
-    let gateways = actors.iter().filter(|actor| matches!(actor.role(), RingActor::Gateway(_)));
+    let gateways = actors.iter().filter(|actor| matches!(*actor.role(), NodeActor::Gateway(_)));
     let has_rivals = gateways.count() > 1;
     let has_given_up = |gateway: Id, lane: u32| match (
-        actors[usize::from(gateway)].role(),
+        &*actors[usize::from(gateway)].role(),
         state_of(system, gateway),
     ) {
-        (RingActor::Gateway(actor), RingState::Gateway(state)) => {
+        (NodeActor::Gateway(actor), ActorState::Gateway(state)) => {
             let lane = state.lanes.get(&lane);
             let pending = lane.and_then(|lane| lane.pending.as_ref());
             pending.is_some_and(|pending| actor.is_given_up(pending))
         }
         _ => false,
     };
-    actors.iter().zip(system.states()).any(|(actor, state)| match (actor.role(), state) {
-        (RingActor::Script(script), RingState::Script(state)) => {
+    actors.iter().zip(system.states()).any(|(actor, state)| match (&*actor.role(), state) {
+        (NodeActor::Script(script), ActorState::Script(state)) => {
             let is_given_up = has_rivals && has_given_up(script.gateway, script.lane);
             !(script.is_finished(state) || is_given_up)
         }
@@ -155,35 +156,35 @@ fn is_waiting<A: AnyActor>(actors: &[A], state: &StateOf<A>) -> bool {
 }
 
 /// Returns the newest view that any actor has saved or the oracle has decided.
-fn newest(system: &impl SystemAccess) -> Option<View> {
+fn newest(system: &impl Access) -> Option<View> {
     let stores = system.stores().flatten();
     let saved = stores.filter_map(|store| installed(store).or_else(|| decided(store))).cloned();
     let told = system.states().filter_map(|state| {
-        let RingState::Oracle(state) = state else { return None };
+        let ActorState::Oracle(state) = state else { return None };
         Some(state.view.clone())
     });
     saved.chain(told).max_by_key(|view| view.epoch)
 }
 
 /// Returns whether a running node or gateway has not installed the newest view.
-fn has_stale_view(system: &impl SystemAccess) -> bool {
+fn has_stale_view(system: &impl Access) -> bool {
     let Some(newest) = newest(system) else { return false };
     system.states().any(|state| match state {
-        RingState::Node(state) => state.view.epoch < newest.epoch,
-        RingState::Gateway(state) => state.view.epoch < newest.epoch,
+        ActorState::Node(state) => state.view.epoch < newest.epoch,
+        ActorState::Gateway(state) => state.view.epoch < newest.epoch,
         _ => false,
     })
 }
 
 /// Returns whether a coordinator is wrong about whether a running node wants to join or leave.
-fn has_unknown_request(system: &impl SystemAccess) -> bool {
+fn has_unknown_request(system: &impl Access) -> bool {
     let councils = system.states().filter_map(|state| match state {
-        RingState::Coordinator(state) => Some(&state.reports),
+        ActorState::Coordinator(state) => Some(&state.reports),
         _ => None,
     });
     let councils: Vec<_> = councils.collect();
     system.states().enumerate().any(|(id, state)| {
-        let (id, RingState::Node(node)) = (Id::from(id), state) else { return false };
+        let (id, ActorState::Node(node)) = (Id::from(id), state) else { return false };
         let View { old, new, .. } = &node.view;
         let wish = if node.is_wanted() {
             (!new.has(id)).then_some(Report::Join)

@@ -8,7 +8,7 @@ use super::reductions::{Reductions, Settings};
 use super::setup::{Client, CrashTargets, Setup};
 use super::traffic::Traffic;
 use super::world::access::{AnyActor, AnyModel, SystemOf};
-use super::world::{ProofStore, RingModel, System, decided, installed};
+use super::world::{ProofStore, decided, installed};
 use crate::checker::checked::ActionOf;
 use crate::checker::intern::Interned;
 use crate::checker::memo::Remembered;
@@ -18,42 +18,29 @@ use crate::checker::run::{Options, Report, run};
 use crate::checker::state::Saves;
 use crate::claim::{Claim, without};
 use crate::history::{Decisions, History, Recorder};
-use crate::refinement::{self, Mapping};
-use chainring_model::ring::{Floors, Key, Memory, RingState, Row};
-use chainring_model::store::Store;
+use crate::refinement::Mapping;
+use chainring_model::ring::{ActorState, Message};
 use chainring_model::{Mechanism, Without};
 use stateright::Property;
 use stateright::actor::{Envelope, Id};
 
 /// The actors of a model with their first stores, and what describes them.
-struct Cast<A: AnyActor> {
-    actors: Vec<(A, Option<ProofStore>)>,
-    mechanisms: Without,
-    traffic: Traffic,
-    mapping: Mapping<A>,
+pub(crate) struct Cast<A: AnyActor> {
+    pub actors: Vec<(A, Option<ProofStore>)>,
+    pub mechanisms: Without,
+    pub traffic: Traffic,
+    pub mapping: Mapping<A>,
 }
 
 impl Setup {
-    /// Builds the model for this configuration, with its properties. It runs the released actor,
-    /// which knows no groups. The models of the [catalogue](crate::catalogue) run that of a node.
-    pub fn model(&self, mechanisms: Without, pruning: Pruning) -> RingModel {
-        let actors = self.actors(mechanisms);
-        let mapping = refinement::ring::map;
-        self.build(Cast { actors, mechanisms, traffic: Traffic::Single, mapping }, pruning)
-    }
-
-    /// Builds the same model of the actor that a node runs.
+    /// Builds the model for this configuration, with its properties.
     pub(crate) fn node_model(
         &self,
         traffic: Traffic,
         mechanisms: Without,
         pruning: Pruning,
     ) -> Model {
-        let mut actors = self.node_actors(mechanisms, traffic);
-        if traffic.has_groups() {
-            let replicas = actors.iter_mut().take(self.nodes);
-            replicas.flat_map(|(_, store)| store).for_each(plant_ceiling);
-        }
+        let actors = self.node_actors(mechanisms, traffic);
         let model = self.build(Cast { actors, mechanisms, traffic, mapping: actor::map }, pruning);
         if traffic.has_groups() && (self.syncs || self.is_unbounded()) {
             return model.property(invariants::promises_on_disk());
@@ -61,7 +48,7 @@ impl Setup {
         model
     }
 
-    fn build<A: AnyActor>(&self, cast: Cast<A>, pruning: Pruning) -> Checked<A, History>
+    pub(crate) fn build<A: AnyActor>(&self, cast: Cast<A>, pruning: Pruning) -> Checked<A, History>
     where
         History: Recorder<A::Msg>,
     {
@@ -80,7 +67,9 @@ impl Setup {
         }
         let model = self.invariants().into_iter().fold(model, Checked::property);
         let model = model.refining(mapping, mechanisms);
-        let model = model.persisting_before_sending(|_, it| A::is_early_promise(it.msg));
+        let model = model.persisting_before_sending(
+            |_, it| matches!(A::message(it.msg), Message::PromiseKeys(it) if it.is_synced),
+        );
         self.reached.iter().map(|reached| reached.of_any_model()).fold(model, Checked::property)
     }
 
@@ -97,7 +86,7 @@ impl Setup {
         if self.decoded().slow_clients {
             return model;
         }
-        model.local(|envelope| is_local::<A>(envelope.msg))
+        model.local(|envelope| is_local(A::message(envelope.msg)))
     }
 
     /// Adds slow disks, lost messages and the bound on ballots to [`Self::network`].
@@ -202,11 +191,7 @@ impl Setup {
     }
 
     /// Returns the system under every permutation of its symmetric nodes.
-    pub fn images(&self, model: &RingModel, system: &System) -> Vec<System> {
-        self.images_of(model.actors(), Traffic::Single, system)
-    }
-
-    pub(super) fn images_of<A: AnyActor>(
+    pub(crate) fn images_of<A: AnyActor>(
         &self,
         actors: &[A],
         traffic: Traffic,
@@ -249,13 +234,6 @@ impl Setup {
         };
         run(model, options)
     }
-}
-
-/// Gives a replica the lowest ceiling, as after an orderly stop. It then keeps its promises in
-/// memory from the start.
-fn plant_ceiling(store: &mut ProofStore) {
-    store.put(Key::Started, Row::Floors(Floors::default()));
-    assert!(Memory::ceiling_in(|key| store.get(key)).is_some(), "the ceiling has this key");
 }
 
 /// Memoizes whether a store write changed the decided or installed view. Other writes leave the
@@ -310,7 +288,7 @@ pub(super) fn note_listing<A: AnyActor>(
     before: &A::State,
     now: &A::State,
 ) -> Option<History> {
-    let (RingState::Script(before), RingState::Script(now)) = (A::state(before), A::state(now))
+    let (ActorState::Script(before), ActorState::Script(now)) = (A::state(before), A::state(now))
     else {
         return None;
     };

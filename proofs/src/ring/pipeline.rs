@@ -1,9 +1,8 @@
 //! A client that sends its writes in groups, as a node does for its connections.
 
-use chainring_model::extension::{Extension, Packet};
 use chainring_model::kv::{Key, Op, OpId};
 use chainring_model::ring::msg::{Invoke, Opened, Return};
-use chainring_model::ring::{Msg, Script};
+use chainring_model::ring::{Message, Script};
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 
@@ -46,7 +45,7 @@ impl Pipeline {
     }
 
     /// Begins the next step, and returns its messages to the gateway.
-    pub fn invoke_next(&self, progress: &mut Progress) -> Vec<Packet<Msg>> {
+    pub fn invoke_next(&self, progress: &mut Progress) -> Vec<Message> {
         progress.open.clear();
         let Some(step) = self.steps.get(progress.steps) else { return Vec::new() };
         progress.steps += 1;
@@ -57,16 +56,15 @@ impl Pipeline {
         let invokes = (self.first_lane..).zip(step.iter().cloned()).map(invoke);
         let (reads, writes): (Vec<_>, Vec<_>) = invokes.partition(|it| it.op.is_read());
         progress.open.extend(reads.iter().chain(&writes).map(|it| it.id));
-        let group =
-            (!writes.is_empty()).then_some(Packet::Extension(Extension::InvokeKeys(writes)));
-        reads.into_iter().map(|read| Packet::Released(Msg::Invoke(read))).chain(group).collect()
+        let group = (!writes.is_empty()).then_some(Message::InvokeKeys(writes));
+        reads.into_iter().map(|read| Message::Invoke(read)).chain(group).collect()
     }
 
     /// Handles a message that [concerns](Progress::is_concerned) the client.
-    pub fn on_msg(&self, progress: &mut Progress, msg: &Packet<Msg>) -> Vec<Packet<Msg>> {
-        match msg.released() {
-            Some(Msg::Return(Return { id, .. })) => _ = progress.open.remove(id),
-            Some(Msg::Opened(Opened { incarnation })) => {
+    pub fn on_msg(&self, progress: &mut Progress, msg: &Message) -> Vec<Message> {
+        match msg {
+            Message::Return(Return { id, .. }) => _ = progress.open.remove(id),
+            Message::Opened(Opened { incarnation }) => {
                 progress.restarts = incarnation - 1;
                 progress.open.clear();
             }
@@ -82,10 +80,10 @@ impl Pipeline {
 
 impl Progress {
     /// Tells whether a message ends an operation in flight, or announces a restart of the gateway.
-    pub fn is_concerned(&self, msg: &Packet<Msg>) -> bool {
-        match msg.released() {
-            Some(Msg::Return(Return { id, .. })) => self.open.contains(id),
-            Some(Msg::Opened(Opened { incarnation })) => *incarnation > self.restarts + 1,
+    pub fn is_concerned(&self, msg: &Message) -> bool {
+        match msg {
+            Message::Return(Return { id, .. }) => self.open.contains(id),
+            Message::Opened(Opened { incarnation }) => *incarnation > self.restarts + 1,
             _ => false,
         }
     }

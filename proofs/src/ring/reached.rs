@@ -2,12 +2,12 @@
 
 use super::invariants::newest_view;
 use super::world::access::{AnyModel, finished, found, pending};
-use super::world::{RingModel, SystemAccess, installed};
+use super::world::{Access, RingModel, installed};
 use crate::machine::single;
 use chainring_model::kv::Outcome;
 use chainring_model::ring::msg::Vote;
 use chainring_model::ring::place::position;
-use chainring_model::ring::{Ballot, Msg, Phase, Register, Report, RingState};
+use chainring_model::ring::{ActorState, Ballot, Message, Phase, Register, Report};
 use stateright::Property;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
@@ -162,7 +162,7 @@ fn read_found<W: AnyModel>(_: &W, state: &W::State) -> bool {
     state
         .system
         .messages()
-        .any(|envelope| matches!(envelope.msg, Msg::Vote(Vote { value: Some(_), .. })))
+        .any(|envelope| matches!(envelope.msg, Message::Vote(Vote { value: Some(_), .. })))
 }
 
 fn read_completes<W: AnyModel>(_: &W, state: &W::State) -> bool {
@@ -237,7 +237,7 @@ fn one_round_refused<W: AnyModel>(_: &W, state: &W::State) -> bool {
 }
 
 fn rider_outbid<W: AnyModel>(_: &W, state: &W::State) -> bool {
-    state.system.messages().any(|it| matches!(it.msg, Msg::Outbid(_)))
+    state.system.messages().any(|it| matches!(it.msg, Message::Outbid(_)))
 }
 
 fn recovered_and_served<W: AnyModel>(model: &W, state: &W::State) -> bool {
@@ -285,7 +285,7 @@ fn given_up_by_vote<W: AnyModel>(_: &W, state: &W::State) -> bool {
 }
 
 fn behind_told<W: AnyModel>(_: &W, state: &W::State) -> bool {
-    state.system.messages().any(|it| matches!(it.msg, Msg::Behind(_)))
+    state.system.messages().any(|it| matches!(it.msg, Message::Behind(_)))
 }
 
 fn fetched<W: AnyModel>(_: &W, state: &W::State) -> bool {
@@ -320,7 +320,7 @@ fn old_ring_serves<W: AnyModel>(model: &W, state: &W::State) -> bool {
 fn wish_taken_back<W: AnyModel>(model: &W, state: &W::State) -> bool {
     let first = first_members(model);
     state.system.states().any(|state| match state {
-        RingState::Coordinator(coordinator) => {
+        ActorState::Coordinator(coordinator) => {
             let members = coordinator.decided.new.members();
             let mut reports = coordinator.reports.iter();
             let is_one = |id: &Id| first.contains(id) && members.contains(id);

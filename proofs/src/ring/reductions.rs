@@ -25,15 +25,15 @@ use crate::checker::intern::{Interned, Mix};
 use crate::checker::memo::Memo;
 use crate::checker::state::{Arrival, EnvelopeOf};
 use crate::history::{History, Recorder};
+use crate::ring::actor::NodeActor;
 use crate::sorted::insertion_sort;
 use chainring_model::Without;
 use chainring_model::coordinator;
-use chainring_model::extension::Extension;
+use chainring_model::internal::singles;
 use chainring_model::ring::msg::{Accepted, Held, Promise, Rows, Vote};
 use chainring_model::ring::place::{is_majority, position};
 use chainring_model::ring::{
-    Ballot, Content, GatewayState, Msg, NodeState, Pending, Phase, RingActor, RingState, Span,
-    Timer,
+    AcceptorState, ActorState, Ballot, Message, Pending, Phase, ProposerState, Span, Timer,
 };
 use smallvec::SmallVec;
 use spent::Permanence;
@@ -85,7 +85,7 @@ pub struct Reductions<A: AnyActor> {
 type InFlight<A> = SmallVec<[(Id, Interned<<A as stateright::actor::Actor>::Msg>); 3]>;
 
 /// The same messages, each as the reply for a single key.
-type Replies = [(Id, Msg)];
+type Replies = [(Id, Message)];
 
 /// The kinds of reply that count towards a quorum.
 #[derive(Clone, Copy, PartialEq)]
@@ -112,7 +112,7 @@ impl<A: AnyActor> Reductions<A> {
     pub fn of(actors: Arc<[A]>, settings: Settings) -> Self {
         let ids = Interned::new((0..actors.len()).map(Id::from).collect());
         let counts =
-            |id: &usize| matches!(actors[*id].role(), RingActor::Node(_) | RingActor::Gateway(_));
+            |id: &usize| matches!(*actors[*id].role(), NodeActor::Node(_) | NodeActor::Gateway(_));
         let counting = (0..actors.len()).filter(counts).map(Id::from).collect();
         Reductions {
             actors,
@@ -139,7 +139,9 @@ impl<A: AnyActor> Reductions<A> {
         model
             .equivalent_senders(move |envelope| senders.equivalent_senders(envelope))
             .spent(
-                move |state, msg| spent::answer::<A>(state, msg, permanence).map(A::wrap),
+                move |state, msg| {
+                    spent::answer(A::state(state), A::message(msg), permanence).map(A::wrap)
+                },
                 move |system, answer| useless.is_useless(system, answer),
             )
             .representative(
@@ -151,9 +153,9 @@ impl<A: AnyActor> Reductions<A> {
 
     /// Returns the interchangeable senders of a message.
     fn equivalent_senders(&self, envelope: &EnvelopeOf<A>) -> Option<Interned<Vec<Id>>> {
-        match A::single(&envelope.msg)? {
+        match A::message(&envelope.msg) {
             // A coordinator accepts views only from other coordinators.
-            Msg::Views(coordinator::Msg::Install(_)) if !self.is_coordinator(envelope.dst) => {
+            Message::Views(coordinator::Msg::Install(_)) if !self.is_coordinator(envelope.dst) => {
                 Some(self.ids)
             }
             _ => None,
@@ -161,7 +163,8 @@ impl<A: AnyActor> Reductions<A> {
     }
 
     fn is_coordinator(&self, id: Id) -> bool {
-        matches!(self.actors.get(usize::from(id)).map(A::role), Some(RingActor::Coordinator(_)))
+        let actor = self.actors.get(usize::from(id));
+        actor.is_some_and(|it| matches!(*it.role(), NodeActor::Coordinator(_)))
     }
 
     /// Returns whether a reply is obsolete at the requester, or is a view that is already in
@@ -169,7 +172,7 @@ impl<A: AnyActor> Reductions<A> {
     fn is_useless(&self, system: &SystemOf<A>, answer: &EnvelopeOf<A>) -> bool {
         let Envelope { src, dst, msg } = *answer;
         let Some(asker) = system.actor_states.get(usize::from(dst)) else { return false };
-        if let Some(Msg::Views(coordinator::Msg::Install(_))) = A::single(&msg)
+        if let Message::Views(coordinator::Msg::Install(_)) = A::message(&msg)
             && !self.settings.is_lossy
             && system.network.contains(&Envelope { src: Id::from(0), dst, msg })
         {
@@ -199,9 +202,9 @@ impl<A: AnyActor> Reductions<A> {
         match (who, action) {
             (Some((id, Activity::Waits(lane))), action) => match action {
                 ActorModelAction::Timeout(of, timer) => *of == id && *timer == Timer::Backoff(lane),
-                ActorModelAction::Deliver { dst, msg, .. } if *dst == id => match A::single(msg) {
-                    Some(Msg::Views(coordinator::Msg::Install(_))) => true,
-                    Some(Msg::Refuse(_)) => self.settings.late_refusals,
+                ActorModelAction::Deliver { dst, msg, .. } if *dst == id => match A::message(msg) {
+                    Message::Views(coordinator::Msg::Install(_)) => true,
+                    Message::Refuse(_) => self.settings.late_refusals,
                     _ => false,
                 },
                 _ => false,
@@ -212,7 +215,7 @@ impl<A: AnyActor> Reductions<A> {
             (Some((id, Activity::Counts)), ActorModelAction::Timeout(of, timer)) => {
                 *of == id
                     && matches!(timer, Timer::Resend(_))
-                    && self.has_conflicting_read_quorum(system, id)
+                    && self.waits_beyond_quorum(system, id)
             }
             (Some(_), _) => false,
             (None, ActorModelAction::Deliver { src, dst, msg }) => {
@@ -220,10 +223,10 @@ impl<A: AnyActor> Reductions<A> {
                     || !self.only_counts(system, *src, *dst, *msg)
             }
             // Messages that still matter are never lost here, so the resend timer is needed only by
-            // a read with a quorum of conflicting replies, which is handled above, and by a write
-            // that has asked only one replica so far.
+            // an operation that waits beyond its quorum, which is handled above, and by a write that
+            // has asked only one replica so far.
             (None, ActorModelAction::Timeout(id, Timer::Resend(lane))) => {
-                let RingState::Gateway(state) = state_of(system, *id) else { return false };
+                let ActorState::Gateway(state) = state_of(system, *id) else { return false };
                 let pending = state.lanes.get(lane).and_then(|lane| lane.pending.as_ref());
                 pending.is_some_and(|it| self.asked_first(*id, state, it).is_some())
             }
@@ -241,7 +244,7 @@ impl<A: AnyActor> Reductions<A> {
             let mut next = Cow::Borrowed(Interned::get(state));
             let mut out = Out::new();
             self.actors[index].on_msg(dst, &mut next, src, (*msg).clone(), &mut out);
-            let is_fetched = matches!(A::single(&msg), Some(Msg::Rows(_)));
+            let is_fetched = matches!(A::message(&msg), Message::Rows(_));
             !out.iter().any(|command| match command {
                 // A replica with groups tells itself when each save is synced.
                 Command::Send(to, _) => *to != dst,
@@ -257,7 +260,7 @@ impl<A: AnyActor> Reductions<A> {
         self.counting.iter().find_map(|id| {
             let index = usize::from(*id);
             let (state, timers) = (system.actor_states[index], system.timers_set[index]);
-            if let RingState::Node(node) = A::state(&state)
+            if let ActorState::Node(node) = A::state(&state)
                 && node.sweeping.is_empty()
                 && node.transfers.is_empty()
             {
@@ -316,7 +319,8 @@ impl<A: AnyActor> Reductions<A> {
 
     /// Returns all permutations of the symmetric nodes.
     pub fn orders(&self) -> Vec<Vec<usize>> {
-        let count = self.actors.iter().filter(|it| matches!(it.role(), RingActor::Node(_))).count();
+        let count =
+            self.actors.iter().filter(|it| matches!(*it.role(), NodeActor::Node(_))).count();
         let mut orders = vec![(0..count).collect::<Vec<_>>()];
         let pairs = |group: &Vec<usize>| {
             let group = group.clone();
@@ -358,7 +362,7 @@ impl<A: AnyActor> Reductions<A> {
         let nodes: SmallVec<[_; 8]> = order.iter().map(node).collect();
         for (new, (state, timers, is_down, storage)) in nodes.into_iter().enumerate() {
             system.actor_states[new] = state;
-            if let RingState::Node(node) = A::state(&state)
+            if let ActorState::Node(node) = A::state(&state)
                 && !node.sweeping.is_empty()
             {
                 let key = (Interned::address(state), Places::from_slice(order));
@@ -367,7 +371,7 @@ impl<A: AnyActor> Reductions<A> {
                     for (_, held) in node.sweeping.values_mut() {
                         *held = held.iter().map(|id| place(*id)).collect();
                     }
-                    Interned::new(A::with_state(&state, RingState::Node(node)))
+                    Interned::new(A::with_state(&state, ActorState::Node(node)))
                 });
             }
             system.timers_set[new] = timers;
@@ -380,7 +384,7 @@ impl<A: AnyActor> Reductions<A> {
     fn activity(&self, system: &SystemOf<A>, id: Id) -> Option<Activity> {
         let index = usize::from(id);
         match state_of(system, id) {
-            RingState::Gateway(state) => {
+            ActorState::Gateway(state) => {
                 let is_alone = state.lanes.len() == 1;
                 state.lanes.iter().find_map(|(number, lane)| {
                     let timers = &system.timers_set[index];
@@ -393,7 +397,7 @@ impl<A: AnyActor> Reductions<A> {
                     again.then_some(Activity::Waits(*number))
                 })
             }
-            RingState::Node(state) => {
+            ActorState::Node(state) => {
                 let mut swept = state.sweeping.iter();
                 let counts = !self.settings.groups
                     && swept.any(|(key, (_, held))| {
@@ -412,12 +416,12 @@ impl<A: AnyActor> Reductions<A> {
     fn counts_rows(
         &self,
         replies: &Replies,
-        state: &NodeState<ProofStore>,
+        state: &AcceptorState<ProofStore>,
         src: Id,
         dst: Id,
-        msg: &Msg,
+        msg: &Message,
     ) -> Option<bool> {
-        let Msg::Rows(Rows { epoch, span, .. }) = msg else { return None };
+        let Message::Rows(Rows { epoch, span, .. }) = msg else { return None };
         let transfer = state.transfers.get(&span.upto)?;
         if *epoch != state.view.epoch || transfer.done.contains(&src) || self.settings.one_by_one {
             return None;
@@ -451,16 +455,17 @@ impl<A: AnyActor> Reductions<A> {
         dst: Id,
         msg: Interned<A::Msg>,
     ) -> Option<bool> {
-        let kind = Kind::of::<A>(&msg)?;
+        let kind = Kind::of(A::message(&msg))?;
         let state = *system.actor_states.get(usize::from(dst))?;
         let others = system.network.iter().filter(|it| it.dst == dst && it.src != src);
-        let others = others.filter(|it| Kind::of::<A>(&it.msg) == Some(kind));
+        let others = others.filter(|it| Kind::of(A::message(&it.msg)) == Some(kind));
         let others: InFlight<A> = others.map(|it| (it.src, it.msg)).collect();
         let key = (Arrival::of(state, &Envelope { src, dst, msg }), others.clone());
         *self.in_order.get(key, || {
-            let replies = others.iter().filter_map(|(src, msg)| Some((*src, reply::<A>(msg)?)));
+            let replies =
+                others.iter().filter_map(|(src, msg)| Some((*src, reply(A::message(msg))?)));
             let replies = Vec::from_iter(replies);
-            self.counts_among(&replies, A::state(&state), src, dst, &reply::<A>(&msg)?)
+            self.counts_among(&replies, A::state(&state), src, dst, &reply(A::message(&msg))?)
         })
     }
 
@@ -468,7 +473,7 @@ impl<A: AnyActor> Reductions<A> {
     fn asked_first(
         &self,
         gateway: Id,
-        state: &GatewayState<ProofStore>,
+        state: &ProposerState<ProofStore>,
         pending: &Pending,
     ) -> Option<Id> {
         let is_first = pending.attempts == 1 && matches!(pending.phase, Phase::Preparing { .. });
@@ -482,7 +487,7 @@ impl<A: AnyActor> Reductions<A> {
     fn counted_in_order(
         &self,
         gateway: Id,
-        state: &GatewayState<ProofStore>,
+        state: &ProposerState<ProofStore>,
         pending: &Pending,
     ) -> BTreeSet<Id> {
         let mut counted = counted(pending);
@@ -490,10 +495,11 @@ impl<A: AnyActor> Reductions<A> {
         counted
     }
 
-    /// Returns whether a gateway has a quorum of conflicting replies to a read.
-    fn has_conflicting_read_quorum(&self, system: &SystemOf<A>, id: Id) -> bool {
-        let (RingActor::Gateway(gateway), RingState::Gateway(state)) =
-            (self.actors[usize::from(id)].role(), state_of(system, id))
+    /// Returns whether a gateway has a quorum of replies, and waits for more: those to a read
+    /// conflict, or those to a `Prepare` show an absent key.
+    fn waits_beyond_quorum(&self, system: &SystemOf<A>, id: Id) -> bool {
+        let (NodeActor::Gateway(gateway), ActorState::Gateway(state)) =
+            (&*self.actors[usize::from(id)].role(), state_of(system, id))
         else {
             return false;
         };
@@ -503,7 +509,10 @@ impl<A: AnyActor> Reductions<A> {
                 let at = position(&pending.key);
                 gateway.is_quorum(&state.view, at, |id| votes.contains_key(&id))
             }
-            Phase::Preparing { .. } | Phase::Accepting { .. } | Phase::Waiting => false,
+            Phase::Preparing { promised, .. } => {
+                gateway.is_quorum(&state.view, position(&pending.key), |id| promised.contains(&id))
+            }
+            Phase::Accepting { .. } | Phase::Waiting => false,
         })
     }
 
@@ -511,13 +520,13 @@ impl<A: AnyActor> Reductions<A> {
     fn counts_among(
         &self,
         replies: &Replies,
-        state: &RingState<ProofStore>,
+        state: &ActorState<ProofStore>,
         src: Id,
         dst: Id,
-        msg: &Msg,
+        msg: &Message,
     ) -> Option<bool> {
-        match (self.actors[usize::from(dst)].role(), state) {
-            (RingActor::Gateway(gateway), RingState::Gateway(state)) => {
+        match (&*self.actors[usize::from(dst)].role(), state) {
+            (NodeActor::Gateway(gateway), ActorState::Gateway(state)) => {
                 let pending = pending_for(state, msg)?;
                 let count = Count::Quorum(pending);
                 let known = counted(pending);
@@ -544,11 +553,13 @@ impl<A: AnyActor> Reductions<A> {
                 };
                 Some(is_enough(&all) || others.iter().any(with))
             }
-            (RingActor::Node(_), RingState::Node(state)) => {
+            (NodeActor::Node(_), ActorState::Node(state)) => {
                 let (key, ballot) = match msg {
                     // With groups, a `Held` also makes the node save its promises.
-                    Msg::Held(Held { key, ballot, .. }) if !self.settings.groups => (key, ballot),
-                    Msg::Rows(_) => return self.counts_rows(replies, state, src, dst, msg),
+                    Message::Held(Held { key, ballot, .. }) if !self.settings.groups => {
+                        (key, ballot)
+                    }
+                    Message::Rows(_) => return self.counts_rows(replies, state, src, dst, msg),
                     _ => return None,
                 };
                 let (swept, held) = state.sweeping.get(key)?;
@@ -577,29 +588,23 @@ enum Activity {
 
 impl Kind {
     /// Returns the kind of a reply that counts towards a quorum. A group does if it has one key.
-    fn of<A: AnyActor>(msg: &A::Msg) -> Option<Kind> {
-        match (A::single(msg), A::extension(msg)) {
-            (Some(Msg::Vote(_)), _) => Some(Kind::Vote),
-            (Some(Msg::Promise(_)), _) => Some(Kind::Promise),
-            (Some(Msg::Accepted(_)), _) => Some(Kind::Accepted),
-            (Some(Msg::Held(_)), _) => Some(Kind::Held),
-            (Some(Msg::Rows(_)), _) => Some(Kind::Rows),
-            (_, Some(Extension::PromiseKeys(it))) if it.promises.len() == 1 => Some(Kind::Promise),
-            (_, Some(Extension::AcceptedKeys(it))) if it.len() == 1 => Some(Kind::Accepted),
+    fn of(msg: &Message) -> Option<Kind> {
+        match msg {
+            Message::Vote(_) => Some(Kind::Vote),
+            Message::Promise(_) => Some(Kind::Promise),
+            Message::Accepted(_) => Some(Kind::Accepted),
+            Message::Held(_) => Some(Kind::Held),
+            Message::Rows(_) => Some(Kind::Rows),
+            Message::PromiseKeys(it) if it.promises.len() == 1 => Some(Kind::Promise),
+            Message::AcceptedKeys(it) if it.len() == 1 => Some(Kind::Accepted),
             _ => None,
         }
     }
 }
 
 /// Returns the reply for a single key that a message of some [`Kind`] stands for.
-fn reply<A: AnyActor>(msg: &A::Msg) -> Option<Msg> {
-    match A::extension(msg) {
-        Some(Extension::PromiseKeys(answer)) => {
-            Some(Msg::Promise(answer.promises.first()?.clone().into_promise(Content::default)))
-        }
-        Some(Extension::AcceptedKeys(votes)) => votes.first().cloned().map(Msg::Accepted),
-        _ => A::single(msg).cloned(),
-    }
+fn reply(msg: &Message) -> Option<Message> {
+    singles(msg).pop()
 }
 
 impl Count<'_> {
@@ -609,22 +614,23 @@ impl Count<'_> {
     }
 
     /// Returns whether a message counts towards this quorum.
-    fn is_one(&self, msg: &Msg) -> bool {
+    fn is_one(&self, msg: &Message) -> bool {
         match self {
             Count::Rows(epoch, span) => match msg {
-                Msg::Rows(Rows { epoch: of, span: this, .. }) => of == epoch && this == span,
+                Message::Rows(Rows { epoch: of, span: this, .. }) => of == epoch && this == span,
                 _ => false,
             },
             Count::Quorum(pending) => match (&pending.phase, msg) {
-                (Phase::Reading { .. }, Msg::Vote(_)) => true,
-                (Phase::Preparing { ballot, .. }, Msg::Promise(Promise { ballot: of, .. }))
-                | (Phase::Accepting { ballot, .. }, Msg::Accepted(Accepted { ballot: of, .. })) => {
-                    ballot == of
-                }
+                (Phase::Reading { .. }, Message::Vote(_)) => true,
+                (Phase::Preparing { ballot, .. }, Message::Promise(Promise { ballot: of, .. }))
+                | (
+                    Phase::Accepting { ballot, .. },
+                    Message::Accepted(Accepted { ballot: of, .. }),
+                ) => ballot == of,
                 _ => false,
             },
             Count::Held(key, ballot) => match msg {
-                Msg::Held(Held { key: of, ballot: swept, .. }) => of == *key && swept == ballot,
+                Message::Held(Held { key: of, ballot: swept, .. }) => of == *key && swept == ballot,
                 _ => false,
             },
         }
@@ -632,12 +638,14 @@ impl Count<'_> {
 }
 
 /// Returns the pending operation that a reply belongs to.
-fn pending_for<'a, S>(state: &'a GatewayState<S>, msg: &Msg) -> Option<&'a Pending> {
+fn pending_for<'a, S>(state: &'a ProposerState<S>, msg: &Message) -> Option<&'a Pending> {
     match msg {
-        Msg::Vote(Vote { epoch, id, .. }) => {
+        Message::Vote(Vote { epoch, id, .. }) => {
             state.pending(id).filter(|_| *epoch == state.view.epoch)
         }
-        Msg::Promise(Promise { id, .. }) | Msg::Accepted(Accepted { id, .. }) => state.pending(id),
+        Message::Promise(Promise { id, .. }) | Message::Accepted(Accepted { id, .. }) => {
+            state.pending(id)
+        }
         _ => None,
     }
 }
@@ -653,7 +661,7 @@ fn counted(pending: &Pending) -> BTreeSet<Id> {
 }
 
 /// Returns the other replicas that must hold a tombstone before a node purges it.
-fn awaited<S>(state: &NodeState<S>, id: Id, key: &chainring_model::kv::Key) -> BTreeSet<Id> {
+fn awaited<S>(state: &AcceptorState<S>, id: Id, key: &chainring_model::kv::Key) -> BTreeSet<Id> {
     let mut replicas = state.view.replicas(position(key));
     replicas.remove(&id);
     replicas

@@ -18,7 +18,9 @@ use chainring_model::coordinator::{self, View as _};
 use chainring_model::kv::{Key as ClientKey, Op, OpId, Value};
 use chainring_model::ring::msg::{Accept, Belong, Copies};
 use chainring_model::ring::place::position;
-use chainring_model::ring::{Ballot, Content, Copied, Floors, Msg, Register, Report, Ring, View};
+use chainring_model::ring::{
+    Ballot, Content, Copied, Floors, Message, Register, Report, Ring, View,
+};
 use stateright::actor::{Envelope, Id};
 
 // Aliases kept for backward compatibility.
@@ -504,13 +506,13 @@ impl Setup {
     }
 
     /// Returns the initial messages: failure reports, operator requests and a delayed register.
-    pub(super) fn in_flight(&self) -> Vec<Envelope<Msg>> {
+    pub(super) fn in_flight(&self) -> Vec<Envelope<Message>> {
         let mut said = Vec::new();
         // The failure detector and the operator are not actors of the model.
         let outside = |number: usize| Id::from(OUTSIDE + number);
         for dst in self.deciders() {
             let mut report = |src, report| {
-                let msg = Msg::Views(coordinator::Msg::Report(report));
+                let msg = Message::Views(coordinator::Msg::Report(report));
                 said.push(Envelope { src, dst, msg });
             };
             for (number, gone) in self.gone.iter().enumerate() {
@@ -536,7 +538,7 @@ impl Setup {
         if let Some(dst) = self.leaver.map(Id::from) {
             let src = outside(self.gone.len() + 1);
             let orders = if self.stays { vec![false, true] } else { vec![false] };
-            let belong = |wanted| Envelope { src, dst, msg: Msg::Belong(Belong { wanted }) };
+            let belong = |wanted| Envelope { src, dst, msg: Message::Belong(Belong { wanted }) };
             said.extend(orders.into_iter().map(belong));
         }
         said.extend(self.late.map(|(src, dst, planted)| {
@@ -547,17 +549,17 @@ impl Setup {
     }
 
     /// Builds the `Copies` or `Accept` message that carries a delayed register.
-    fn late_message(&self, planted: InitialRegister) -> Msg {
+    fn late_message(&self, planted: InitialRegister) -> Message {
         let Register { accepted, voted, content, .. } = self.register(planted);
         let key = self.key.into();
         match planted.how {
             WriteProgress::Proposed => {
                 let id = orphan_op_id(planted);
-                Msg::Accept(Accept { id, key, ballot: accepted, content, rider: None })
+                Message::Accept(Accept { id, key, ballot: accepted, content, rider: None })
             }
             WriteProgress::Chosen | WriteProgress::HalfDone | WriteProgress::Promised => {
                 let rows = vec![Copied { key, accepted, voted, content }];
-                Msg::Copies(Copies { epoch: EPOCH, rows, rest: Vec::new(), then: None })
+                Message::Copies(Copies { epoch: EPOCH, rows, rest: Vec::new(), then: None })
             }
         }
     }

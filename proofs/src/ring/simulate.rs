@@ -10,27 +10,30 @@
 //! one join.
 
 use super::machine::OfRegister;
+use super::traffic::Traffic;
 use crate::claim::Claim;
 use crate::history::{History, Recorder};
 use crate::machine::single;
 use crate::never_explored;
+use crate::ring::actor::NodeActor;
 use crate::ring::invariants::{
     is_at_most_once, is_durable, is_one_lineage, is_one_value_per_ballot, is_one_view,
     is_refused_for_good, newest_view, quorums,
 };
-use crate::ring::world::{ProofActor, ProofStore};
-use crate::ring::world::{StoredNode, SystemAccess, decided, installed};
+use crate::ring::world::ProofStore;
+use crate::ring::world::{Access, StoredNode, decided, installed};
 use crate::simulate::clients::{OperationMix, uncontended_key};
 use crate::simulate::dice::SeededRng;
 use crate::simulate::scene::{Counters, Link, Role, SimState, Subject};
 use crate::simulate::weather::{MS, Micros};
 use chainring_model::Without;
 use chainring_model::coordinator::{self, Coordinator};
+use chainring_model::internal::GROUPS;
 use chainring_model::kv::{Key, OpId, Outcome, Refusal};
-use chainring_model::ring::msg::{Accept, Belong, Copies, Invoke, Opened, Return, Rows};
+use chainring_model::ring::msg::{Belong, Copies, Invoke, Opened, Return, Rows};
 use chainring_model::ring::{
-    self, Gateway, Msg, Nested, Node, RECENT, Report, Ring, RingActor, RingState, Row, Script,
-    Timeouts, View,
+    self, ActorState, Gateway, Message, Nested, Node, RECENT, Report, Ring, Row, Script, Timeouts,
+    View,
 };
 use chainring_model::shipped::RingActors;
 use chainring_model::store::Store;
@@ -66,11 +69,11 @@ const OPERATIONS: usize = 60;
 const OPERATION_MIX: OperationMix =
     OperationMix { names: &["a", "b"], same_keys: 10, below: [25, 32, 45, 62, 70, 80, 84] };
 
-type RingSimState = SimState<ProofActor, KeyedHistory>;
+type RingSimState = SimState<NodeActor, KeyedHistory>;
 
 /// A randomly configured ring and its workload.
 pub struct Simulated {
-    actors: Vec<ProofActor>,
+    actors: Vec<NodeActor>,
     stores: Vec<Option<ProofStore>>,
     /// The id range of each role.
     nodes: Range<usize>,
@@ -110,28 +113,28 @@ impl Simulated {
         let watchers = coordinators.end..coordinators.end + WATCHERS;
         let ring = Ring::with((0..MEMBERS).map(Id::from), rng.within(1..5) as u32, REPLICAS);
         let view = View::stable(1, ring).decided_by(coordinators.clone().map(Id::from).collect());
-        let builder = RingActors::new(timeouts, recent, mechanisms);
-        let mut cast: Vec<(ProofActor, Option<ProofStore>)> = Vec::new();
+        let builder = RingActors::new(timeouts, recent, mechanisms).at_level(GROUPS);
+        let mut cast: Vec<(NodeActor, Option<ProofStore>)> = Vec::new();
         for _ in nodes.clone() {
             let mut store = ProofStore::default();
             Node::init(&mut store, view.clone());
             let node = builder.node(Some(scripts.start.into()));
-            cast.push((RingActor::Node(node), Some(store)));
+            cast.push((NodeActor::Node(node), Some(store)));
         }
         let mut first = scripts.start;
-        for lanes in &lanes {
+        for (own, lanes) in lanes.iter().enumerate() {
             let mut store = ProofStore::default();
             Gateway::init(&mut store, view.clone());
             let clients = (first..first + lanes).map(Id::from).collect();
             first += lanes;
-            let gateway = builder.gateway(clients).executing(&OfRegister);
-            cast.push((RingActor::Gateway(gateway), Some(store)));
+            let gateway = builder.gateway(clients).beside(own.into()).executing(&OfRegister);
+            cast.push((NodeActor::Gateway(gateway), Some(store)));
         }
         let mut value = 0;
         for (gateway, lanes) in gateways.clone().map(Id::from).zip(lanes) {
             for lane in 0..lanes as u32 {
                 let ops = OPERATION_MIX.ops(rng, OPERATIONS / lanes, &mut value);
-                cast.push((RingActor::Script(Script { gateway, lane, ops, lists: None }), None));
+                cast.push((NodeActor::Script(Script { gateway, lane, ops, lists: None }), None));
             }
         }
         for _ in coordinators.clone() {
@@ -139,12 +142,12 @@ impl Simulated {
             Coordinator::init(&mut store, view.clone());
             let followers = gateways.clone().map(Id::from).collect();
             let coordinator = builder.coordinator(followers, None);
-            cast.push((RingActor::Coordinator(coordinator.reconfigurable()), Some(store.0)));
+            cast.push((NodeActor::Coordinator(coordinator.reconfigurable()), Some(store.0)));
         }
         for gateway in watchers.clone().map(Id::from) {
             // A failure detector is a client with no operations; `say` injects its reports.
             let script = Script { gateway, lane: 0, ops: Vec::new(), lists: None };
-            cast.push((RingActor::Script(script), None));
+            cast.push((NodeActor::Script(script), None));
         }
         let (actors, stores) = cast.into_iter().unzip();
         let false_report_rate = rng.pick(&[0, 20_000, 100_000, 300_000]);
@@ -224,12 +227,12 @@ impl Model for Simulated {
     }
 }
 
-impl SystemAccess for RingSimState {
+impl Access for RingSimState {
     fn history(&self) -> &History {
         &self.history.history
     }
 
-    fn states(&self) -> impl Iterator<Item = &RingState<ProofStore>> {
+    fn states(&self) -> impl Iterator<Item = &ActorState<ProofStore>> {
         self.states.iter()
     }
 
@@ -237,7 +240,7 @@ impl SystemAccess for RingSimState {
         self.stores.iter().map(Option::as_ref)
     }
 
-    fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>> {
+    fn messages(&self) -> impl Iterator<Item = Envelope<&Message>> {
         self.under_way()
     }
 
@@ -266,22 +269,22 @@ impl SystemAccess for RingSimState {
     }
 }
 
-impl Recorder<Msg> for KeyedHistory {
-    fn sent(&self, envelope: Envelope<&Msg>) -> Option<Self> {
+impl Recorder<Message> for KeyedHistory {
+    fn sent(&self, envelope: Envelope<&Message>) -> Option<Self> {
         let history = self.history.sent(envelope)?;
         let mut next = KeyedHistory { history, ..self.clone() };
-        if let Msg::Invoke(Invoke { id, key, op }) = envelope.msg
-            && !op.is_read()
+        for Invoke { id, key, .. } in
+            envelope.msg.invocations().iter().filter(|it| !it.op.is_read())
         {
             Arc::make_mut(&mut next.begun).insert(*id, key.clone());
         }
         Some(next)
     }
 
-    fn received(&self, envelope: Envelope<&Msg>) -> Option<Self> {
+    fn received(&self, envelope: Envelope<&Message>) -> Option<Self> {
         let history = self.history.received(envelope)?;
         let mut next = KeyedHistory { history, ..self.clone() };
-        if let Msg::Return(Return { id, .. }) = envelope.msg
+        if let Message::Return(Return { id, .. }) = envelope.msg
             && next.history.acknowledged().contains(id)
             && let Some(key) = self.begun.get(id)
         {
@@ -291,16 +294,16 @@ impl Recorder<Msg> for KeyedHistory {
         Some(next)
     }
 
-    fn heeds(msg: &Msg) -> bool {
-        <History as Recorder<Msg>>::heeds(msg)
+    fn heeds(msg: &Message) -> bool {
+        <History as Recorder<Message>>::heeds(msg)
     }
 }
 
 impl Subject for Simulated {
-    type Actor = ProofActor;
+    type Actor = NodeActor;
     type History = KeyedHistory;
 
-    fn cast(&self) -> Vec<Role<ProofActor>> {
+    fn cast(&self) -> Vec<Role<NodeActor>> {
         let mut processes = 0..;
         let roles = self.actors.iter().zip(&self.stores).enumerate().map(|(id, (actor, store))| {
             let (letter, place) = match actor {
@@ -326,23 +329,27 @@ impl Subject for Simulated {
         KeyedHistory::default()
     }
 
-    fn link(&self, envelope: Envelope<&Msg>) -> Link {
+    fn link(&self, envelope: Envelope<&Message>) -> Link {
+        if let [first, ..] = envelope.msg.invocations() {
+            return Link::Thinking(first.id.lane);
+        }
         match envelope.msg {
-            Msg::Invoke(Invoke { id, .. }) => Link::Thinking(id.lane),
-            Msg::Return(_) | Msg::Opened(_) => Link::Inside,
+            Message::Return(_) | Message::Opened(_) | Message::Synced => Link::Inside,
             _ => Link::Network,
         }
     }
 
-    fn reconsider(&self, scene: &RingSimState, mut msg: Msg) -> Msg {
-        if let Msg::Invoke(Invoke { id, key, op }) = &mut msg {
-            *key = uncontended_key(scene.history(), key.clone(), op);
-            // The first slot sends single operations, as a node does to rewrite and flush keys.
-            if id.lane > 0 {
-                single::convert_for_ring(key, op);
-            }
+    fn reconsider(&self, scene: &RingSimState, msg: Message) -> Message {
+        let Message::Invoke(mut invoke) = msg else { return msg };
+        invoke.key = uncontended_key(scene.history(), invoke.key, &invoke.op);
+        // The first slot sends single operations, as a node does to rewrite and flush keys.
+        if invoke.id.lane > 0 {
+            single::convert_for_ring(&invoke.key, &mut invoke.op);
         }
-        msg
+        if Traffic::may_be_grouped(&invoke.op) {
+            return Message::InvokeKeys(vec![invoke]);
+        }
+        Message::Invoke(invoke)
     }
 
     fn saved(
@@ -377,23 +384,25 @@ impl Subject for Simulated {
         })
     }
 
-    fn count(&self, _: &RingSimState, envelope: Envelope<&Msg>, figures: &mut Counters) {
+    fn count(&self, _: &RingSimState, envelope: Envelope<&Message>, figures: &mut Counters) {
         let what = match envelope.msg {
-            Msg::Return(Return { outcome: Outcome::Unknown, .. }) => "operations unknown",
-            Msg::Return(Return { outcome: Outcome::Refused(Refusal::Unavailable), .. }) => {
+            Message::Return(Return { outcome: Outcome::Unknown, .. }) => "operations unknown",
+            Message::Return(Return { outcome: Outcome::Refused(Refusal::Unavailable), .. }) => {
                 "operations unavailable"
             }
-            Msg::Return(_) => "operations returned",
-            Msg::Invoke(_) => "operations invoked",
-            Msg::Opened(Opened { incarnation: 2.. }) => "clients told of a restart",
-            Msg::Refuse(_) => "attempts refused",
-            Msg::Rows(Rows { rows, .. }) if !rows.is_empty() => "copies given",
-            Msg::Copies(Copies { rows, .. }) if !rows.is_empty() => "registers repaired",
-            Msg::Behind(_) => "replicas told that they are behind",
-            Msg::Outbid(_) => "riders outbid",
-            Msg::Accept(Accept { rider: Some(_), .. }) => "riders named",
-            Msg::Belong(_) => "orders given",
-            Msg::Views(coordinator::Msg::Report(Report::Members { gone })) if !gone.is_empty() => {
+            Message::Return(_) => "operations returned",
+            Message::Invoke(_) | Message::InvokeKeys(_) => "operations invoked",
+            Message::Opened(Opened { incarnation: 2.. }) => "clients told of a restart",
+            Message::Refuse(_) => "attempts refused",
+            Message::Rows(Rows { rows, .. }) if !rows.is_empty() => "copies given",
+            Message::Copies(Copies { rows, .. }) if !rows.is_empty() => "registers repaired",
+            Message::Behind(_) => "replicas told that they are behind",
+            Message::Outbid(_) => "riders outbid",
+            msg if msg.proposals().iter().any(|it| it.rider.is_some()) => "riders named",
+            Message::Belong(_) => "orders given",
+            Message::Views(coordinator::Msg::Report(Report::Members { gone }))
+                if !gone.is_empty() =>
+            {
                 "suspicions told"
             }
             _ => return,
@@ -408,7 +417,7 @@ impl Subject for Simulated {
     fn is_finished(&self, scene: &RingSimState) -> bool {
         let mut clients = self.actors.iter().zip(&scene.states);
         let is_done = clients.all(|(actor, state)| match (actor, state) {
-            (RingActor::Script(script), RingState::Script(state)) => script.is_finished(state),
+            (NodeActor::Script(script), ActorState::Script(state)) => script.is_finished(state),
             _ => true,
         });
         // This runs after every step, so the cheap test comes first.
@@ -437,14 +446,19 @@ impl Subject for Simulated {
         Some(WATCH)
     }
 
-    fn say(&self, scene: &RingSimState, is_calm: bool, rng: &mut SeededRng) -> Vec<Envelope<Msg>> {
+    fn say(
+        &self,
+        scene: &RingSimState,
+        is_calm: bool,
+        rng: &mut SeededRng,
+    ) -> Vec<Envelope<Message>> {
         let any =
             |rng: &mut SeededRng, of: &Range<usize>| of.start + rng.below(of.len() as u64) as usize;
         if !is_calm && rng.chance(self.orders) {
             let (src, dst) = (Id::from(self.watchers.start), Id::from(any(rng, &self.nodes)));
             let wanted = rng.below(3) > 0;
             let is_up = !scene.down[usize::from(src)];
-            let order = Envelope { src, dst, msg: Msg::Belong(Belong { wanted }) };
+            let order = Envelope { src, dst, msg: Message::Belong(Belong { wanted }) };
             return is_up.then_some(order).into_iter().collect();
         }
         let watcher = any(rng, &self.watchers);
@@ -458,7 +472,7 @@ impl Subject for Simulated {
         }
         let report = |dst: usize| {
             let report = Report::Members { gone: gone.clone() };
-            let msg = Msg::Views(coordinator::Msg::Report(report));
+            let msg = Message::Views(coordinator::Msg::Report(report));
             Envelope { src: Id::from(watcher), dst: Id::from(dst), msg }
         };
         self.coordinators.clone().map(report).collect()

@@ -2,14 +2,13 @@
 
 use chainring_model::kv::Op;
 
-/// The messages that a model's clients send, and that its network delivers.
+/// Whether a model has groups and late refusals.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Traffic {
     /// Clients send their writes in groups, and replicas keep their promises in memory.
     Grouped,
-    /// Clients send no groups, and the network loses each refusal that arrives after its attempt
-    /// has ended. A node's actor then takes the same steps as the released one. A late refusal
-    /// would raise the gateway's ballot counter.
+    /// Clients send no groups, and gateways ignore late refusals. A node's actor then takes the same
+    /// steps as the released one.
     Single,
 }
 

@@ -9,8 +9,8 @@ use super::invariants::{
 use super::machine::ANNOTATED_KEY;
 use super::model::{note_listing, note_views};
 use super::setup::{Client, CrashTargets, InitialRegister, Setup};
-use super::world::access::{AnyActor, single_in};
-use super::world::{DEFAULT_RECENT, EPOCH, ProofStore, StoredNode, SystemAccess, decided};
+use super::world::access::AnyActor;
+use super::world::{Access, DEFAULT_RECENT, EPOCH, ProofStore, StoredNode, decided};
 use crate::checker::intern::QuickMap;
 use crate::checker::walk::{Bounds, Invariant, Live, Walked};
 use crate::claim::{ANNOTATIONS_KEPT, Claim, LISTED_IS_CHOSEN, PURGED_IS_CHOSEN};
@@ -19,8 +19,7 @@ use crate::machine::{reading, writing};
 use crate::simulate::dice::SeededRng;
 use crate::simulate::workload::Workload;
 use chainring_model::kv::Op;
-use chainring_model::ring::msg::Accept;
-use chainring_model::ring::{Msg, RingState};
+use chainring_model::ring::{ActorState, Message};
 use stateright::actor::{Envelope, Id};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -166,8 +165,7 @@ pub fn walked(setup: &Setup, model: Model) -> Walked<Actor> {
     };
     invariants.push((LISTED_IS_CHOSEN, Box::new(is_listed)));
     if has_groups {
-        let is_on_disk = |it: &System| are_promises_on_disk::<Actor>(it, Live::messages(it));
-        invariants.push((ON_DISK, Box::new(is_on_disk)));
+        invariants.push((ON_DISK, Box::new(are_promises_on_disk)));
     }
     Walked {
         model,
@@ -189,12 +187,12 @@ pub fn unbounded(setup: Setup) -> (Setup, Bounds<Actor>) {
 
 type System = Live<Actor>;
 
-impl SystemAccess for System {
+impl Access for System {
     fn history(&self) -> &History {
         &self.history
     }
 
-    fn states(&self) -> impl Iterator<Item = &RingState<ProofStore>> {
+    fn states(&self) -> impl Iterator<Item = &ActorState<ProofStore>> {
         self.states.iter().map(Actor::state)
     }
 
@@ -202,12 +200,8 @@ impl SystemAccess for System {
         self.disks.iter().map(Option::as_ref)
     }
 
-    fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>> {
-        Live::messages(self).filter_map(single_in::<Actor>)
-    }
-
-    fn proposals(&self) -> impl Iterator<Item = &Accept> {
-        Live::messages(self).flat_map(|envelope| Actor::proposals(envelope.msg))
+    fn messages(&self) -> impl Iterator<Item = Envelope<&Message>> {
+        Live::messages(self)
     }
 
     fn nodes(&self) -> Vec<Rc<StoredNode>> {

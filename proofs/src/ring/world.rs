@@ -2,21 +2,18 @@
 
 pub(crate) mod access;
 
-use crate::checker::intern::Interned;
-use crate::checker::model::Checked;
-use crate::checker::state::{self, CheckedState};
-use crate::history::History;
-use chainring_model::Without;
-use chainring_model::coordinator;
-use chainring_model::kv::{Key as ClientKey, OpId};
-use chainring_model::ring::msg::Accept;
-use chainring_model::ring::{
-    Floors, Key, Msg, Pending, Register, RingActor, RingState, Row, Timer, View,
+pub use crate::compat::ring_world::{
+    Action, ProofActor, RingModel, State, System, SystemAccess, finished, found, messages, nodes,
+    pending,
 };
+pub(crate) use access::Access;
+
+use chainring_model::coordinator;
+use chainring_model::kv::Key as ClientKey;
+use chainring_model::ring::{Floors, Key, Register, Row, View};
 use chainring_model::store::{MapStore, Store};
-use stateright::actor::{ActorModelAction, Envelope, Id};
+use stateright::actor::Id;
 use std::collections::BTreeMap;
-use std::rc::Rc;
 
 // Aliases kept for backward compatibility.
 pub use self::{DEFAULT_RECENT as PLENTY, StoredNode as Held, SystemAccess as Sight};
@@ -30,48 +27,6 @@ pub const DEFAULT_RECENT: usize = 8;
 
 /// The in-memory store that actors use during model checking.
 pub type ProofStore = MapStore<Key, Row>;
-
-/// A ring actor with an in-memory store, whose protocol mechanisms can be disabled for mutation
-/// testing.
-pub type ProofActor = RingActor<ProofStore, Without>;
-
-/// A system of ring actors.
-pub type System = state::System<ProofActor, History>;
-
-/// A model of a ring.
-pub type RingModel = Checked<ProofActor, History>;
-
-/// A state of a ring model.
-pub type State = CheckedState<ProofActor, History>;
-
-/// An action of a ring model.
-pub type Action = ActorModelAction<Interned<Msg>, Timer, ()>;
-
-/// Read access to a system of ring actors, for the properties of searches, walks and simulations.
-pub trait SystemAccess {
-    /// Returns the history of client operations and view changes.
-    fn history(&self) -> &History;
-
-    /// Returns each actor's in-memory state, by id.
-    fn states(&self) -> impl Iterator<Item = &RingState<ProofStore>>;
-
-    /// Returns each actor's saved store, by id.
-    fn stores(&self) -> impl Iterator<Item = Option<&ProofStore>>;
-
-    /// Returns the messages in flight, except those of groups.
-    fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>>;
-
-    /// Returns the proposals in flight, also those in groups.
-    fn proposals(&self) -> impl Iterator<Item = &Accept> {
-        self.messages().filter_map(|envelope| match envelope.msg {
-            Msg::Accept(accept) => Some(accept),
-            _ => None,
-        })
-    }
-
-    /// Returns each node's decoded store, by id.
-    fn nodes(&self) -> Vec<Rc<StoredNode>>;
-}
 
 /// The decoded contents of a node's store.
 #[derive(Clone, Debug, PartialEq)]
@@ -121,11 +76,6 @@ impl StoredNode {
     }
 }
 
-/// Returns each node's decoded store, by id. Cached, since few distinct stores occur.
-pub fn nodes(system: &System) -> Vec<Rc<StoredNode>> {
-    system.nodes()
-}
-
 /// Returns the view that a node or a gateway has saved.
 pub fn installed(store: &ProofStore) -> Option<&View> {
     match store.row(&Key::View) {
@@ -140,25 +90,4 @@ pub fn decided(store: &ProofStore) -> Option<&View> {
         Some(Row::Views(coordinator::Row::Decided(view))) => Some(view),
         _ => None,
     }
-}
-
-/// Returns whether every client script has finished.
-pub fn finished(model: &RingModel, state: &State) -> bool {
-    access::finished(model, state)
-}
-
-/// Returns the messages in flight.
-pub fn messages(system: &System) -> impl Iterator<Item = Envelope<&Msg>> {
-    system.network.iter_deliverable()
-}
-
-/// Returns the keys in each client's last key listing. The flag says whether the key's replicas
-/// agreed that it exists.
-pub fn found(system: &System) -> impl Iterator<Item = &(ClientKey, bool)> {
-    access::found(system)
-}
-
-/// Returns every pending operation with its id.
-pub fn pending(system: &System) -> impl Iterator<Item = (OpId, &Pending)> {
-    access::pending(system)
 }

@@ -88,8 +88,7 @@ fn extension_listener(activity: Arc<Activity>) -> (Listener, mpsc::Receiver<(Id,
             | Extension::AcceptKeys(_)
             | Extension::AcceptedKeys(_)
             | Extension::Synced
-            | Extension::Stopping
-            | Extension::CompareNow => {}
+            | Extension::Stopping => {}
         }
     };
     (Box::new(listener), heard)

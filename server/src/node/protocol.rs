@@ -112,17 +112,13 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
 
     /// Formats a message whose meaning differs from its variant's name, or returns `None`. `state`
     /// is the sender's or the receiver's.
-    fn print(sent: Envelope<&Self::Msg>, is_to_client: bool, state: &Self::State)
-    -> Option<String>;
+    fn print(_: Envelope<&Self::Msg>, _is_to_client: bool, _: &Self::State) -> Option<String> {
+        None
+    }
 
     /// Returns whether a node may send a message on an actor's behalf. Such requests change no
     /// state: they ask a standby coordinator for its view, or a tail for a page ahead.
     fn may_be_proxied(msg: &Self::Msg) -> bool;
-
-    /// Returns the digests of a message's parts, if the node may deliver those apart.
-    fn parts(_msg: &Self::Msg) -> Option<Vec<u64>> {
-        None
-    }
 
     /// Returns whether busy messages may postpone a timer.
     fn may_be_postponed(timer: Self::Timer) -> bool;

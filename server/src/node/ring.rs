@@ -16,22 +16,19 @@ use chainring_model::busy;
 use chainring_model::chain::Reads;
 use chainring_model::coordinator::Zones;
 use chainring_model::coordinator::{self, Coordinator};
-use chainring_model::encoding::{Route, print_decoded};
-use chainring_model::extension::{Extension, Packet};
-use chainring_model::grouping::{Grouping, GroupingState};
 use chainring_model::kv::{self, Op, OpId};
 use chainring_model::membership::{self, Member};
 use chainring_model::ring::listing::Page;
-use chainring_model::ring::msg::{Accept, Invoke, Opened, Return, Scanned};
+use chainring_model::ring::msg::{Invoke, Opened, Return, Scanned};
 use chainring_model::ring::{
-    self, Gateway, GatewayState, Key, Msg, Nested, Node, NodeState, RingActor, RingState, Row,
-    Timer, View,
+    self, AcceptorState, Actor, ActorState, Gateway, Key, Message, Nested, Node, ProposerState,
+    Row, Timer, View,
 };
 use chainring_model::session::Sessions;
 use chainring_model::shipped::RingActors;
 use chainring_model::store::Store;
 use chainring_runtime::trace::digest_of;
-use stateright::actor::{Envelope, Id};
+use stateright::actor::Id;
 
 /// A quorum ring.
 pub(crate) struct RingProtocol;
@@ -43,10 +40,10 @@ impl Protocol for RingProtocol {
 
     type Key = Key;
     type Row = Row;
-    type Msg = Packet<Msg>;
+    type Msg = Message;
     type Timer = Timer;
-    type State = GroupingState<StoreOf<Self>>;
-    type Actor = Grouping<StoreOf<Self>, Has>;
+    type State = ActorState<StoreOf<Self>>;
+    type Actor = Actor<StoreOf<Self>, Has>;
     type View = View;
     type Page = Page;
 
@@ -58,9 +55,9 @@ impl Protocol for RingProtocol {
         let mut timeouts = cluster.timeouts.of_ring();
         timeouts.deadline = Some(of.deadline);
         let actors = RingActors::new(timeouts, cluster.ring.recent, has());
-        let actor = match of.role {
+        match of.role {
             // The replica sends its requests to rewrite a key to the node's only gateway client.
-            Role::Replica => RingActor::Node(actors.node(node.doors().last())),
+            Role::Replica => Actor::Node(actors.node(node.doors().last())),
             Role::Member => {
                 let seeds = cluster.nodes.iter();
                 let seeds = seeds.filter_map(|node| Some((node.member()?, node.replica())));
@@ -68,24 +65,23 @@ impl Protocol for RingProtocol {
                 let timeouts = membership::Timeouts::default();
                 let coordinator = cluster.has_coordinators(1).then(|| node.coordinator_actor());
                 let member = Member::with(node.replica(), seeds, coordinator, timeouts, has());
-                RingActor::Member(member)
+                Actor::Member(member)
             }
             Role::Coordinator => {
                 let followers = followers(cluster, of.chain);
                 let give_up = cluster.ring.gives_up_after();
                 let coordinator = actors.coordinator(followers, give_up).reconfigurable();
-                RingActor::Coordinator(coordinator.spreading_over(zones.clone()))
+                Actor::Coordinator(coordinator.spreading_over(zones.clone()))
             }
             Role::Gateway => {
                 let gateway = actors.gateway(of.client.into_iter().collect());
-                RingActor::Gateway(gateway.executing(&machine::Redis))
+                Actor::Gateway(gateway.beside(node.replica()).executing(&machine::Redis))
             }
-        };
-        Grouping { actor, own: node.replica(), without: None }
+        }
     }
 
     fn stopped() -> Self::State {
-        RingState::Stopped.into()
+        ActorState::Stopped
     }
 
     fn first_view(cluster: &Cluster, _: u32) -> View {
@@ -129,78 +125,49 @@ impl Protocol for RingProtocol {
     }
 
     fn view(state: &Self::State) -> Option<&View> {
-        state.ring.view()
+        state.view()
     }
 
-    fn digest(GroupingState { ring: state, memory }: &Self::State, step: u64) -> u64 {
+    fn digest(state: &Self::State, step: u64) -> u64 {
         /// The whole state is hashed once in this many steps.
         const FULL_DIGEST_INTERVAL: u64 = 256;
-        let digest = match state {
-            RingState::Node(NodeState {
-                store,
-                view,
-                floors,
-                transfers,
-                sweeping,
-                unswept,
-                walk,
-            }) if !step.is_multiple_of(FULL_DIGEST_INTERVAL) => {
+        match state {
+            _ if step.is_multiple_of(FULL_DIGEST_INTERVAL) => digest_of(state),
+            ActorState::Node(node) => {
+                let AcceptorState { store, view, floors, transfers, walk, memory, .. } = node;
                 let transfers = (transfers.len(), transfers.first_key_value());
-                let sweeps = (sweeping.len(), unswept);
-                digest_of(&(store, view.epoch, floors, transfers, sweeps, walk))
+                let sweeps = (node.sweeping.len(), &node.unswept);
+                digest_of(&(store, view.epoch, floors, transfers, sweeps, walk, memory.summary()))
             }
-            RingState::Gateway(GatewayState { store, incarnation, view, n, lanes, kept })
-                if !step.is_multiple_of(FULL_DIGEST_INTERVAL) =>
-            {
-                digest_of(&(store, incarnation, view.epoch, n, lanes.len(), kept.len()))
+            ActorState::Gateway(gateway) => {
+                let ProposerState { store, incarnation, view, n, level, late, .. } = gateway;
+                let sizes = (gateway.lanes.len(), gateway.kept.len());
+                digest_of(&(store, incarnation, view.epoch, n, sizes, level, late))
             }
-            state @ (RingState::Stopped
-            | RingState::Node(_)
-            | RingState::Gateway(_)
-            | RingState::Coordinator(_)
-            | RingState::Member(_)
-            | RingState::Oracle(_)
-            | RingState::Script(_)) => digest_of(state),
-        };
-        memory.summary().map_or(digest, |summary| digest_of(&(digest, summary)))
+            _ => digest_of(state),
+        }
     }
 
     /// Ignores the client's read policy, because a ring always reads from a quorum.
     fn invoke(id: OpId, key: kv::Key, op: Op, _: Reads) -> Self::Msg {
-        Packet::Released(Msg::Invoke(Invoke { id, key, op }))
+        Message::Invoke(Invoke { id, key, op })
     }
 
     fn invoked<'a>(
         state: &'a Self::State,
         msg: &Self::Msg,
     ) -> Option<(&'a dyn Sessions, Vec<OpId>)> {
-        let RingState::Gateway(gateway) = &state.ring else { return None };
-        let ids = match msg {
-            Packet::Released(Msg::Invoke(invoke)) => vec![invoke.id],
-            Packet::Extension(Extension::InvokeKeys(all)) => all.iter().map(|it| it.id).collect(),
-            _ => return None,
-        };
-        Some((gateway, ids))
+        let ActorState::Gateway(gateway) = state else { return None };
+        let ids = Vec::from_iter(msg.invocations().iter().map(|it| it.id));
+        (!ids.is_empty()).then_some((gateway, ids))
     }
 
     fn of_views(msg: coordinator::MsgOf<View>) -> Self::Msg {
-        Packet::Released(Msg::Views(msg))
-    }
-
-    fn print(sent: Envelope<&Self::Msg>, is_to_client: bool, _: &Self::State) -> Option<String> {
-        let route = if is_to_client { Route::ToClient } else { Route::ToPeer };
-        ring::encoding::Message::decode(sent.msg.released()?, route)
-            .map(|decoded| print_decoded(&decoded))
+        Message::Views(msg)
     }
 
     fn may_be_proxied(msg: &Self::Msg) -> bool {
-        matches!(msg.released(), Some(Msg::Views(coordinator::Msg::Ask(_))))
-    }
-
-    /// The promises of absent keys wait for those of the other replicas.
-    fn parts(msg: &Self::Msg) -> Option<Vec<u64>> {
-        let Packet::Extension(Extension::PromiseKeys(answer)) = msg else { return None };
-        Some(answer.promises.iter().map(digest_of).collect())
+        matches!(msg, Message::Views(coordinator::Msg::Ask(_)))
     }
 
     fn may_be_postponed(timer: Timer) -> bool {
@@ -208,28 +175,15 @@ impl Protocol for RingProtocol {
     }
 
     fn client_event(msg: Self::Msg) -> Option<ClientEvent<Page>> {
-        let msg = match msg {
-            Packet::Released(msg) => msg,
-            Packet::Extension(Extension::Votes(votes)) => return Some(ClientEvent::Voted(votes)),
-            Packet::Extension(_) => return None,
-        };
         Some(match msg {
-            Msg::Opened(Opened { incarnation }) => ClientEvent::Opened(incarnation),
-            Msg::Return(Return { id, outcome }) => ClientEvent::Returned(id, outcome),
-            Msg::Scanned(Scanned { epoch, ticket, rows, upto }) => {
+            Message::Opened(Opened { incarnation }) => ClientEvent::Opened(incarnation),
+            Message::Return(Return { id, outcome }) => ClientEvent::Returned(id, outcome),
+            Message::Scanned(Scanned { epoch, ticket, rows, upto }) => {
                 ClientEvent::Listed(ticket, Page { epoch, rows, upto })
             }
+            Message::Votes(votes) => ClientEvent::Voted(votes),
             _ => return None,
         })
-    }
-}
-
-/// Returns the proposals in a message.
-fn accepts(msg: &Packet<Msg>) -> &[Accept] {
-    match msg {
-        Packet::Released(Msg::Accept(accept)) => std::slice::from_ref(accept),
-        Packet::Extension(Extension::AcceptKeys(accepts)) => accepts,
-        _ => &[],
     }
 }
 

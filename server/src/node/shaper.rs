@@ -4,7 +4,6 @@ mod prefetch;
 mod writes;
 
 use super::activity::Activity;
-use super::level::NodeLevel;
 use super::protocol::Traffic;
 use super::round_trips::RoundTrips;
 use chainring_model::shaping::Shaping;
@@ -68,7 +67,6 @@ pub(crate) struct NodeShaper<P: Traffic> {
     heartbeats: Heartbeats,
     activity: Arc<Activity>,
     round_trips: Arc<RoundTrips>,
-    level: Arc<NodeLevel>,
     shaping: P::Shaping,
     writes: Writes<Envelope<Box<P::Msg>>>,
     reads: Prefetch<P>,
@@ -81,14 +79,12 @@ impl<P: Traffic> NodeShaper<P> {
         heartbeats: &Heartbeats,
         activity: &Arc<Activity>,
         round_trips: &Arc<RoundTrips>,
-        level: &Arc<NodeLevel>,
         journal: &journal::Activity,
     ) -> Self {
         NodeShaper {
             heartbeats: heartbeats.clone(),
             activity: Arc::clone(activity),
             round_trips: Arc::clone(round_trips),
-            level: Arc::clone(level),
             shaping: P::Shaping::default(),
             writes: Writes::new(journal.clone()),
             reads: Prefetch::new(Arc::clone(activity)),
@@ -113,12 +109,6 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
         sent: Envelope<Box<P::Msg>>,
         now: Duration,
     ) -> Option<Box<P::Msg>> {
-        if P::asks_for_lease(&sent.msg)
-            && P::ignores(&self.activity.policy, state, sent.src, &sent.msg)
-            || P::needs_level(&sent.msg).is_some_and(|level| self.level.get().in_use < level)
-        {
-            return None;
-        }
         if self.activity.lacks_room.load(Relaxed) && P::adds_share(state, &sent) {
             *crate::mutex::lock(&self.activity.refused_keys) = Some(std::time::Instant::now());
             return None;

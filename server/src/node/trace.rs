@@ -6,31 +6,29 @@
 //!
 //! Gateways' clients are not traced. A replay checks the calls that the gateways received.
 
-mod by_key;
+mod compat;
 
 use crate::config::{self, Cluster};
 use crate::node::chain::ChainProtocol;
 use crate::node::protocol::{Has, Trace};
 use crate::node::ring::RingProtocol;
-use by_key::ByKey;
 use chainring_model::chain::{self, ChainActor};
-use chainring_model::ring::{self, RingActor};
+use chainring_model::ring;
 use chainring_runtime::store::LmdbStore;
 use chainring_runtime::trace;
 use std::path::PathBuf;
 use std::time::Duration;
 
 pub use chainring_runtime::trace::{ReplayError, Replayed, Watcher};
+#[doc(hidden)]
+pub use compat::{GroupingNode, watch_groups};
+pub use compat::{RingNode, watch};
 
 /// An actor of a chain, as it runs on nodes.
 pub type ChainNode = ChainActor<LmdbStore<chain::Key, chain::Row>, Has>;
 
 /// An actor of a ring, as it runs on nodes.
-pub type RingNode = RingActor<LmdbStore<ring::Key, ring::Row>, Has>;
-
-/// A [`RingNode`] with the wrapper that handles groups of keys.
-#[doc(hidden)]
-pub type GroupingNode = chainring_model::grouping::Grouping<LmdbStore<ring::Key, ring::Row>, Has>;
+pub type RingRole = ring::Actor<LmdbStore<ring::Key, ring::Row>, Has>;
 
 /// The machine that executes a chain's batches on nodes.
 #[doc(hidden)]
@@ -52,24 +50,9 @@ pub fn replay(paths: &[PathBuf]) -> Result<Replayed, ReplayError> {
 ///
 /// # Errors
 /// See [`replay`].
-pub fn watch<W>(paths: &[PathBuf], watcher: &mut W) -> Result<Replayed, ReplayError>
+pub fn watch_roles<W>(paths: &[PathBuf], watcher: &mut W) -> Result<Replayed, ReplayError>
 where
-    W: Watcher<ChainNode> + Watcher<RingNode>,
-{
-    match protocol(paths)? {
-        config::Protocol::Chain => watch_chain(paths, watcher),
-        config::Protocol::Ring => watch_ring(paths, &mut ByKey(watcher)),
-    }
-}
-
-/// Works like [`watch`], but shows a ring's steps with their groups and promises in memory.
-///
-/// # Errors
-/// See [`replay`].
-#[doc(hidden)]
-pub fn watch_groups<W>(paths: &[PathBuf], watcher: &mut W) -> Result<Replayed, ReplayError>
-where
-    W: Watcher<ChainNode> + Watcher<GroupingNode>,
+    W: Watcher<ChainNode> + Watcher<RingRole>,
 {
     match protocol(paths)? {
         config::Protocol::Chain => watch_chain(paths, watcher),
@@ -90,7 +73,7 @@ fn watch_chain(
 #[inline(never)]
 fn watch_ring(
     paths: &[PathBuf],
-    watcher: &mut dyn Watcher<GroupingNode>,
+    watcher: &mut dyn Watcher<RingRole>,
 ) -> Result<Replayed, ReplayError> {
     trace::replay::<Trace<RingProtocol>>(paths, Some(watcher))
 }
@@ -194,10 +177,6 @@ mod tests {
         }
         let query = chain::encoding::Message::CommitQuery { epoch: 3 }.encode();
         assert_eq!(print::<ChainProtocol>(&query, false).unwrap(), "CommitQuery { epoch: 3 }");
-        let rewrite = ring::encoding::Message::Rewrite { epoch: 3, key: "k".into() }.encode();
-        let rewrite = chainring_model::extension::Packet::Released(rewrite);
-        assert!(print::<RingProtocol>(&rewrite, true).unwrap().starts_with("Rewrite {"));
-        assert_eq!(print::<RingProtocol>(&rewrite, false), None);
     }
 
     #[test]

@@ -224,3 +224,33 @@ fn a_member_in_a_new_role_is_awaited_as_that_role_asks() {
     this.hears(1, install(view(6, &[HEAD, NEWCOMER])));
     assert_eq!(this.timer(&suspect(NEWCOMER)), Some(timeouts.first_heartbeat));
 }
+
+#[test]
+fn a_sole_coordinator_ends_the_grants_of_a_member_that_it_removes_and_still_hears() {
+    let sole = |coordinators: &[usize]| {
+        let first = view(1, &ALL).decided_by(coordinators.iter().map(|it| Id::from(*it)).collect());
+        solo(Coordinator::new(Vec::new(), Timeouts::default()), 0, first)
+    };
+    let report = Msg::Report(crate::chain::Report::Silent { epoch: 1 });
+    let mut this = sole(&[0]);
+    this.hears(MIDDLE, report.clone());
+    this.fires(Timer::Drive);
+    assert_eq!([MIDDLE, TAIL].map(|member| grants(&mut this, member, 1)), [true, false]);
+    this.fires(expire(TAIL));
+    assert_eq!(known(&this).decided.chain, without_tail().chain);
+
+    // A suspect that returns keeps its lease.
+    let mut this = sole(&[0]);
+    this.fires(suspect(TAIL));
+    this.fires(Timer::Drive);
+    assert!(grants(&mut this, TAIL, 1));
+
+    // One of several leaves that to the others, which it asks for their votes.
+    let mut this = sole(&[0, 1, 2]);
+    this.hears(MIDDLE, report);
+    this.fires(Timer::Drive);
+    let own = known(&this).proposal.as_ref().expect("a ballot has begun").ballot;
+    this.hears(1, promise(2, own, None));
+    assert!(known(&this).proposal.as_ref().is_some_and(|it| it.view.is_some()));
+    assert!(grants(&mut this, TAIL, 1));
+}

@@ -40,11 +40,11 @@
 //! A tombstone carries no rider, because the higher promise would prevent its purge. To bound
 //! memory, large contents carry no rider either, and at most [`KEYS`] keys have one.
 
-use super::{Gateway, GatewayState, Pending, Phase, in_flight, mutants};
+use super::{Gateway, Pending, Phase, ProposerState, in_flight, mutants};
 use crate::kv::{self, OpId};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::ring::msg::Outbid;
-use crate::ring::{Ballot, Content, Key, RingActor, Row, Timer};
+use crate::ring::{Actor, Ballot, Content, Key, Row, Timer};
 use crate::store::Store;
 use stateright::actor::Out;
 use std::borrow::Cow;
@@ -69,12 +69,7 @@ pub enum PiggybackedPrepare {
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Starts a write. It skips the `Prepare` if a quorum has already promised a ballot for its
     /// key.
-    pub(super) fn write(
-        &self,
-        state: &mut GatewayState<S>,
-        id: OpId,
-        out: &mut Out<RingActor<S, M>>,
-    ) {
+    pub(super) fn write(&self, state: &mut ProposerState<S>, id: OpId, out: &mut Out<Actor<S, M>>) {
         let Some(pending) = in_flight(&mut state.lanes, &id) else { return };
         let kept = if self.keeps(Mechanism::RiderOnce) {
             take(&mut state.kept, &pending.key)
@@ -103,9 +98,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Piggybacks the next ballot on the `Accept` that is about to be sent, if that is worthwhile.
     pub(super) fn name_rider(
         &self,
-        state: &mut GatewayState<S>,
+        state: &mut ProposerState<S>,
         id: OpId,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some(keep) = self.timeouts.keep else { return };
         let Some(Pending { key, phase, .. }) = in_flight(&mut state.lanes, &id) else { return };
@@ -134,7 +129,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 
     /// Caches the content that a quorum has just accepted, for the key's next write. Does nothing
     /// if the piggybacked ballot has since been dropped, or replaced by a concurrent operation.
-    pub(super) fn keep(&self, state: &mut GatewayState<S>, id: OpId) {
+    pub(super) fn keep(&self, state: &mut ProposerState<S>, id: OpId) {
         let Some(Pending { key, phase, .. }) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Accepting { content, rider: Some(rider), .. } = phase else { return };
         let Some(kept) = state.kept.get_mut(key) else { return };
@@ -146,14 +141,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 
     /// Drops a piggybacked ballot that another gateway has superseded, so that the key's next write
     /// sends a `Prepare`.
-    pub(super) fn on_outbid(&self, state: &mut Cow<'_, GatewayState<S>>, outbid: Outbid) {
+    pub(super) fn on_outbid(&self, state: &mut Cow<'_, ProposerState<S>>, outbid: Outbid) {
         if state.has_rider(&outbid) {
             state.to_mut().kept.insert(outbid.key, PiggybackedPrepare::Contended);
         }
     }
 }
 
-impl<S> GatewayState<S> {
+impl<S> ProposerState<S> {
     /// Tells whether the gateway still holds the ballot that an `Outbid` names.
     pub(in crate::ring) fn has_rider(&self, Outbid { key, rider }: &Outbid) -> bool {
         match self.kept.get(key) {

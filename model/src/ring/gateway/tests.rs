@@ -6,7 +6,7 @@ use crate::ring::{MAX_KEY_BYTES, Ring};
 use crate::store::MapStore;
 use crate::tests::{Sent, Solo};
 
-pub(super) type Actor = RingActor<MapStore<Key, Row>>;
+pub(super) type Tested = Actor<MapStore<Key, Row>>;
 
 pub(super) const OWN: usize = 4;
 pub(super) const CLIENT: usize = 5;
@@ -23,30 +23,30 @@ pub(super) fn view(epoch: u64) -> View {
     View::stable(epoch, ring([0, 1, 2]))
 }
 
-pub(super) fn started_with(view: View, attempts: Option<u32>, timeouts: Timeouts) -> Solo<Actor> {
+pub(super) fn started_with(view: View, attempts: Option<u32>, timeouts: Timeouts) -> Solo<Tested> {
     let mut store = MapStore::default();
     Gateway::init(&mut store, view);
     let gateway =
         Gateway::with(vec![CLIENT.into()], REMEMBERED as usize, attempts, timeouts, Intact);
-    Solo::start(RingActor::Gateway(gateway), OWN, store)
+    Solo::start(Actor::Gateway(gateway.awaiting_only_a_quorum()), OWN, store)
 }
 
-pub(super) fn started() -> Solo<Actor> {
+pub(super) fn started() -> Solo<Tested> {
     started_with(view(1), None, Timeouts::default())
 }
 
 /// Returns a gateway that has begun its first operation.
-fn doing(op: Op) -> Solo<Actor> {
+fn doing(op: Op) -> Solo<Tested> {
     let mut gateway = started();
     gateway.hears(CLIENT, invoke(op));
     gateway
 }
 
 /// Returns a gateway whose read got three conflicting answers, and has therefore sent a `Prepare`.
-fn completing() -> Solo<Actor> {
+fn completing() -> Solo<Tested> {
     let mut gateway = doing(Op::Get);
     for node in 0..3 {
-        gateway.hears(node, Msg::Vote(vote(node as u64)));
+        gateway.hears(node, Message::Vote(vote(node as u64)));
     }
     gateway
 }
@@ -60,8 +60,8 @@ pub(super) fn put() -> Op {
     Op::Put("new".into())
 }
 
-fn invoke(op: Op) -> Msg {
-    Msg::Invoke(Invoke { id: id(), key: "k".into(), op })
+fn invoke(op: Op) -> Message {
+    Message::Invoke(Invoke { id: id(), key: "k".into(), op })
 }
 
 pub(super) fn own(n: u64) -> Ballot {
@@ -82,40 +82,40 @@ pub(super) fn old(version: u64) -> Content {
     Content { version, value: Some("old".into()), recent: Vec::new() }
 }
 
-pub(super) fn to_all(msg: Msg) -> Sent<Actor> {
+pub(super) fn to_all(msg: Message) -> Sent<Tested> {
     (0..3).map(|node| (node, msg.clone())).collect()
 }
 
-fn prepares(ballot: Ballot) -> Sent<Actor> {
-    to_all(Msg::Prepare(Prepare { id: id(), key: "k".into(), ballot }))
+fn prepares(ballot: Ballot) -> Sent<Tested> {
+    to_all(Message::Prepare(Prepare { id: id(), key: "k".into(), ballot }))
 }
 
-fn returns(outcome: Outcome) -> (usize, Msg) {
-    (CLIENT, Msg::Return(Return { id: id(), outcome }))
+fn returns(outcome: Outcome) -> (usize, Message) {
+    (CLIENT, Message::Return(Return { id: id(), outcome }))
 }
 
-fn returns_old() -> (usize, Msg) {
+fn returns_old() -> (usize, Message) {
     returns(Outcome::Value("old".into()))
 }
 
-fn behind(node: usize) -> (usize, Msg) {
-    (node, Msg::Behind(Behind { epoch: 1, key: "k".into() }))
+fn behind(node: usize) -> (usize, Message) {
+    (node, Message::Behind(Behind { epoch: 1, key: "k".into() }))
 }
 
 /// Returns the content of the `Accept` messages in `sent`.
 #[track_caller]
-fn proposed(sent: Sent<Actor>) -> Content {
-    let [(0, Msg::Accept(accept)), _, _] = &sent[..] else { panic!("no proposal: {sent:?}") };
+fn proposed(sent: Sent<Tested>) -> Content {
+    let [(0, Message::Accept(accept)), _, _] = &sent[..] else { panic!("no proposal: {sent:?}") };
     accept.content.clone()
 }
 
-fn pending(gateway: &Solo<Actor>) -> &Pending {
-    let RingState::Gateway(state) = &gateway.state else { panic!("it has a store") };
+fn pending(gateway: &Solo<Tested>) -> &Pending {
+    let ActorState::Gateway(state) = &gateway.state else { panic!("it has a store") };
     state.pending(&id()).expect("the operation is under way")
 }
 
 /// Returns the ballot of the current attempt.
-fn ballot(gateway: &Solo<Actor>) -> Ballot {
+fn ballot(gateway: &Solo<Tested>) -> Ballot {
     match pending(gateway).phase {
         Phase::Preparing { ballot, .. } | Phase::Accepting { ballot, .. } => ballot,
         Phase::Reading { .. } | Phase::Waiting => panic!("no attempt is under way"),
@@ -138,7 +138,7 @@ enum Shown {
 }
 
 /// Makes the nodes 0 and 1 promise the current ballot.
-fn promise(gateway: &mut Solo<Actor>, shown: Shown, content: Content) -> Sent<Actor> {
+fn promise(gateway: &mut Solo<Tested>, shown: Shown, content: Content) -> Sent<Tested> {
     let ballot = ballot(gateway);
     let mut sent = Vec::new();
     for node in 0..2 {
@@ -150,27 +150,27 @@ fn promise(gateway: &mut Solo<Actor>, shown: Shown, content: Content) -> Sent<Ac
         };
         let voted = !matches!(shown, Shown::CopiedBy(copier) if copier == node);
         let promise = Promise { id: id(), ballot, accepted, voted, content };
-        sent.extend(gateway.hears(node, Msg::Promise(promise)));
+        sent.extend(gateway.hears(node, Message::Promise(promise)));
     }
     sent
 }
 
 /// Makes the nodes 0 and 1 accept the current ballot.
-fn accept(gateway: &mut Solo<Actor>) -> Sent<Actor> {
-    let accepted = Msg::Accepted(Accepted { id: id(), ballot: ballot(gateway) });
+fn accept(gateway: &mut Solo<Tested>) -> Sent<Tested> {
+    let accepted = Message::Accepted(Accepted { id: id(), ballot: ballot(gateway) });
     assert_eq!(gateway.hears(0, accepted.clone()), []);
     gateway.hears(1, accepted)
 }
 
 /// Makes node 2 refuse the current ballot, because it has promised a competing ballot that is
 /// higher by 10.
-fn refuse(gateway: &mut Solo<Actor>) -> Sent<Actor> {
+fn refuse(gateway: &mut Solo<Tested>) -> Sent<Tested> {
     let ballot = ballot(gateway);
-    gateway.hears(2, Msg::Refuse(Refuse { id: id(), ballot, promised: rival(ballot.n + 10) }))
+    gateway.hears(2, Message::Refuse(Refuse { id: id(), ballot, promised: rival(ballot.n + 10) }))
 }
 
 /// Refuses the current attempt, and ends the backoff before the next one.
-fn retry(gateway: &mut Solo<Actor>) {
+fn retry(gateway: &mut Solo<Tested>) {
     refuse(gateway);
     gateway.fires(Timer::Backoff(0));
 }
@@ -181,23 +181,24 @@ fn a_gateway_serves_only_its_own_clients_and_only_in_its_own_name() {
     assert!(!gateway.ignores(CLIENT, invoke(Op::Get)));
     assert!(gateway.ignores(RIVAL, invoke(Op::Get)));
     let id = OpId { gateway: RIVAL.into(), ..id() };
-    assert!(gateway.ignores(CLIENT, Msg::Invoke(Invoke { id, key: "k".into(), op: Op::Get })));
+    assert!(gateway.ignores(CLIENT, Message::Invoke(Invoke { id, key: "k".into(), op: Op::Get })));
 }
 
 #[test]
 fn oversized_operations_are_refused() {
-    let get = |bytes| Msg::Invoke(Invoke { id: id(), key: vec![b'k'; bytes].into(), op: Op::Get });
+    let get =
+        |bytes| Message::Invoke(Invoke { id: id(), key: vec![b'k'; bytes].into(), op: Op::Get });
     let mut gateway = started();
     let refused = returns(Outcome::Refused(Refusal::TooLarge));
     assert_eq!(gateway.hears(CLIENT, get(MAX_KEY_BYTES + 1)), [refused]);
     assert!(gateway.ignores(CLIENT, get(MAX_KEY_BYTES + 1)), "a call is answered once");
-    assert!(matches!(started().hears(CLIENT, get(MAX_KEY_BYTES))[0], (0, Msg::Read(_))));
+    assert!(matches!(started().hears(CLIENT, get(MAX_KEY_BYTES))[0], (0, Message::Read(_))));
 }
 
 #[test]
 fn a_refusal_cannot_use_up_the_ballots() {
     let refuse = Refuse { id: id(), ballot: own(1), promised: rival(u64::MAX) };
-    assert!(doing(put()).ignores(0, Msg::Refuse(refuse)));
+    assert!(doing(put()).ignores(0, Message::Refuse(refuse)));
 }
 
 #[test]
@@ -207,7 +208,7 @@ fn replicas_are_given_time_for_large_values() {
         let longer = Some(usual.start * times..usual.end * times);
         let value = Value::from(vec![0; bytes]);
         let mut reader = doing(Op::Get);
-        reader.hears(0, Msg::Vote(Vote { value: Some(value.clone()), ..vote(1) }));
+        reader.hears(0, Message::Vote(Vote { value: Some(value.clone()), ..vote(1) }));
         assert_eq!(reader.timer(&Timer::Resend(0)), longer);
         let mut writer = doing(Op::Put(value));
         promise(&mut writer, Shown::Missing, Content::default());
@@ -221,10 +222,10 @@ fn a_quorum_that_disagrees_on_a_large_value_prepares_well_before_the_deadline() 
     let (copy, old) = (Vote { voted: false, ..large.clone() }, vote(1));
     for votes in [[&large, &copy], [&large, &old], [&old, &large]] {
         let mut reader = doing(Op::Get);
-        (0..2).for_each(|node| drop(reader.hears(node, Msg::Vote(votes[node].clone()))));
+        (0..2).for_each(|node| drop(reader.hears(node, Message::Vote(votes[node].clone()))));
         let wait = Timeouts::default().deadline.expect("it has one") / 8;
         assert_eq!(reader.timer(&Timer::Resend(0)), Some(wait..wait));
-        assert!(matches!(reader.fires(Timer::Resend(0))[0], (_, Msg::Prepare(_))));
+        assert!(matches!(reader.fires(Timer::Resend(0))[0], (_, Message::Prepare(_))));
     }
 }
 
@@ -232,48 +233,50 @@ fn a_quorum_that_disagrees_on_a_large_value_prepares_well_before_the_deadline() 
 fn a_small_vote_does_not_put_off_asking_again() {
     let mut gateway = doing(Op::Get);
     gateway.cancel(&Timer::Resend(0));
-    gateway.hears(0, Msg::Vote(vote(1)));
+    gateway.hears(0, Message::Vote(vote(1)));
     assert_eq!(gateway.timer(&Timer::Resend(0)), None);
 }
 
 #[test]
 fn only_silent_replicas_are_asked_again() {
     let mut gateway = doing(Op::Get);
-    gateway.hears(1, Msg::Vote(vote(1)));
-    let read = Msg::Read(Read { epoch: 1, id: id(), key: "k".into() });
+    gateway.hears(1, Message::Vote(vote(1)));
+    let read = Message::Read(Read { epoch: 1, id: id(), key: "k".into() });
     assert_eq!(gateway.fires(Timer::Resend(0)), [(0, read.clone()), (2, read)]);
 }
 
 #[test]
 fn a_read_prepares_as_soon_as_all_replicas_have_voted_without_agreement() {
     let mut gateway = doing(Op::Get);
-    assert_eq!(gateway.hears(0, Msg::Vote(vote(1))), []);
-    assert_eq!(gateway.hears(1, Msg::Vote(vote(2))), []);
-    assert!(gateway.ignores(3, Msg::Vote(vote(2))), "node 3 is no replica");
-    assert_eq!(gateway.hears(2, Msg::Vote(vote(3))), prepares(own(1)));
+    assert_eq!(gateway.hears(0, Message::Vote(vote(1))), []);
+    assert_eq!(gateway.hears(1, Message::Vote(vote(2))), []);
+    assert!(gateway.ignores(3, Message::Vote(vote(2))), "node 3 is no replica");
+    assert_eq!(gateway.hears(2, Message::Vote(vote(3))), prepares(own(1)));
 }
 
 #[test]
 fn a_read_tells_a_replica_once_that_it_is_behind() {
     let mut gateway = doing(Op::Get);
-    gateway.hears(0, Msg::Vote(vote(1)));
-    gateway.hears(1, Msg::Vote(vote(2)));
-    assert_eq!(gateway.hears(2, Msg::Vote(vote(2))), [behind(0), returns_old()]);
-    assert!(gateway.ignores(0, Msg::Vote(vote(1))));
+    gateway.hears(0, Message::Vote(vote(1)));
+    gateway.hears(1, Message::Vote(vote(2)));
+    assert_eq!(gateway.hears(2, Message::Vote(vote(2))), [behind(0), returns_old()]);
+    assert!(gateway.ignores(0, Message::Vote(vote(1))));
 }
 
 #[test]
 fn a_replica_that_votes_late_is_told_if_it_is_behind() {
     let mut gateway = doing(Op::Get);
-    gateway.hears(0, Msg::Vote(vote(2)));
-    assert_eq!(gateway.hears(1, Msg::Vote(vote(2))), [returns_old()]);
-    assert!(gateway.ignores(2, Msg::Vote(vote(2))) && gateway.ignores(2, Msg::Vote(vote(3))));
-    assert!(gateway.ignores(3, Msg::Vote(vote(1))), "node 3 is no replica");
+    gateway.hears(0, Message::Vote(vote(2)));
+    assert_eq!(gateway.hears(1, Message::Vote(vote(2))), [returns_old()]);
+    assert!(
+        gateway.ignores(2, Message::Vote(vote(2))) && gateway.ignores(2, Message::Vote(vote(3)))
+    );
+    assert!(gateway.ignores(3, Message::Vote(vote(1))), "node 3 is no replica");
     let earlier = Vote { id: OpId { seq: 0, ..id() }, ..vote(1) };
-    assert!(gateway.ignores(2, Msg::Vote(earlier)), "that read may have been of another key");
-    assert_eq!(gateway.hears(2, Msg::Vote(vote(1))), [behind(2)]);
+    assert!(gateway.ignores(2, Message::Vote(earlier)), "that read may have been of another key");
+    assert_eq!(gateway.hears(2, Message::Vote(vote(1))), [behind(2)]);
     gateway.hears(0, install(&view(2)));
-    assert!(gateway.ignores(2, Msg::Vote(vote(1))), "its epoch is over");
+    assert!(gateway.ignores(2, Message::Vote(vote(1))), "its epoch is over");
 }
 
 #[test]
@@ -283,15 +286,15 @@ fn a_read_repairs_nothing_in_a_joint_view_or_where_repairs_are_off() {
     for (view, timeouts) in [(joint, Timeouts::default()), (view(1), off)] {
         let mut gateway = started_with(view, None, timeouts);
         gateway.hears(CLIENT, invoke(Op::Get));
-        gateway.hears(0, Msg::Vote(vote(1)));
-        gateway.hears(1, Msg::Vote(vote(2)));
-        assert_eq!(gateway.hears(2, Msg::Vote(vote(2))), [returns_old()]);
+        gateway.hears(0, Message::Vote(vote(1)));
+        gateway.hears(1, Message::Vote(vote(2)));
+        assert_eq!(gateway.hears(2, Message::Vote(vote(2))), [returns_old()]);
     }
 }
 
 /// Returns two gateways in the prepare phase, each with its expected reply. The first runs a read,
 /// and the second a `Create` that will fail because the key exists.
-fn changing_nothing() -> [(Solo<Actor>, (usize, Msg)); 2] {
+fn changing_nothing() -> [(Solo<Tested>, (usize, Message)); 2] {
     let exists = returns(Outcome::Refused(Refusal::Exists));
     [(completing(), returns_old()), (doing(Op::Create("new".into())), exists)]
 }
@@ -333,7 +336,7 @@ fn a_write_that_finds_itself_chosen_ends_at_once() {
 /// Makes three attempts at one write, and returns the messages of the third. The attempts find the
 /// register at versions 0, `REMEMBERED` and `REMEMBERED + 1`. `second` selects what the promises
 /// report in the second attempt.
-fn third_attempt(second: Shown) -> Sent<Actor> {
+fn third_attempt(second: Shown) -> Sent<Tested> {
     let mut gateway = doing(put());
     proposed(promise(&mut gateway, Shown::Missing, Content::default()));
     retry(&mut gateway);
@@ -377,8 +380,8 @@ fn answers_to_an_earlier_proposal_do_not_count() {
     retry(&mut gateway);
     proposed(promise(&mut gateway, Shown::Chosen, old(2)));
     let (id, ballot) = (id(), own(1));
-    assert!(gateway.ignores(0, Msg::Accepted(Accepted { id, ballot })));
-    assert!(gateway.ignores(2, Msg::Refuse(Refuse { id, ballot, promised: rival(11) })));
+    assert!(gateway.ignores(0, Message::Accepted(Accepted { id, ballot })));
+    assert!(gateway.ignores(2, Message::Refuse(Refuse { id, ballot, promised: rival(11) })));
 }
 
 #[test]
@@ -408,8 +411,8 @@ fn the_wait_doubles_up_to_a_bound_and_is_short_once_the_write_was_proposed() {
 
 #[test]
 fn an_operation_is_given_up_when_its_last_attempt_is_refused() {
-    let is_given_up = |solo: &Solo<Actor>| {
-        let RingActor::Gateway(gateway) = &solo.actor else { panic!("it is a gateway") };
+    let is_given_up = |solo: &Solo<Tested>| {
+        let Actor::Gateway(gateway) = &solo.actor else { panic!("it is a gateway") };
         gateway.is_given_up(pending(solo))
     };
     for attempts in 1..=3 {
@@ -460,7 +463,7 @@ fn a_new_view_ends_the_wait_for_a_rival() {
 
 #[test]
 fn a_gateway_keeps_its_view_across_a_crash_and_tells_it_to_nodes_that_lag() {
-    let ask = |epoch| Msg::Views(coordinator::Msg::Ask(Ask { epoch }));
+    let ask = |epoch| Message::Views(coordinator::Msg::Ask(Ask { epoch }));
     let mut gateway = started();
     gateway.hears(0, install(&view(2)));
     gateway.restart();

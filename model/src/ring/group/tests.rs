@@ -1,9 +1,7 @@
 //! Tests of the bounds of a group. The model `group` checks its verdicts.
 
 use super::*;
-use crate::extension::{Extension, Packet};
-use crate::grouping::Grouping;
-use crate::ring::{Content, MAX_KEY_BYTES, Node, Register, Ring, RingActor, Timeouts};
+use crate::ring::{Actor, Content, MAX_KEY_BYTES, Message, Node, Register, Ring, Timeouts};
 use crate::store::MapStore;
 use crate::tests::Solo;
 
@@ -26,10 +24,10 @@ fn answer(lengths: &[usize], epoch: u64, keys: Vec<(kv::Key, bool)>) -> Option<V
         let register = Register { promised: accepted, accepted, voted: true, content };
         Node::plant(&mut store, &length.to_string().as_str().into(), register);
     }
-    let actor = Grouping { actor: RingActor::Node(node), own: 0.into(), without: None };
-    let read = Packet::Extension(Extension::ReadKeys(ReadKeys { epoch, id: id(), keys }));
+    let actor = Actor::Node(node);
+    let read = Message::ReadKeys(ReadKeys { epoch, id: id(), keys });
     match Solo::start(actor, 0, store).hears(9, read).pop()? {
-        (9, Packet::Extension(Extension::Votes(votes))) => Some(votes),
+        (9, Message::Votes(votes)) => Some(votes),
         other => panic!("{other:?}"),
     }
 }

@@ -11,11 +11,11 @@
 //! | `AcceptKeys` / `AcceptedKeys` | gateway ↔ node | an `Accept` and its `Accepted` |
 //!
 //! Everything else travels alone: a refusal and the attempt that follows it, a resend, and a large
-//! content. `grouping/gateway.rs` says how a promise saves its content, and `node/memory.rs` how it
+//! content. `gateway/groups.rs` says how a promise saves its content, and `node/memory.rs` how it
 //! saves its sync.
 
-use super::MAX_VALUE_BYTES;
 use crate::kv::OpId;
+use crate::ring::limits::Limits;
 use crate::ring::msg::{Prepare, Promise};
 use crate::ring::{Ballot, Content};
 use serde::{Deserialize, Serialize};
@@ -56,9 +56,9 @@ impl PromiseKeys {
 }
 
 impl KeyPromise {
-    pub(crate) fn of(promise: Promise, known: Option<Ballot>) -> Self {
+    pub(crate) fn of(promise: Promise, known: Option<Ballot>, limits: &Limits) -> Self {
         let Promise { id, ballot, accepted, voted, content } = promise;
-        let is_wanted = known != Some(accepted) && content.is_small();
+        let is_wanted = known != Some(accepted) && content.is_small(limits);
         KeyPromise { id, ballot, accepted, voted, content: is_wanted.then_some(content) }
     }
 
@@ -71,7 +71,7 @@ impl KeyPromise {
 
 impl Content {
     /// Tells whether the content may travel in a group.
-    pub(crate) fn is_small(&self) -> bool {
-        self.bytes() <= MAX_VALUE_BYTES
+    pub(crate) fn is_small(&self, limits: &Limits) -> bool {
+        self.bytes() <= limits.grouped_bytes
     }
 }

@@ -34,14 +34,14 @@
 
 mod plan;
 
-use super::{Node, NodeState, mutants, put};
+use super::{AcceptorState, Node, mutants, put};
 use crate::coordinator;
 use crate::kv;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::ring::msg::{Fetch, Rows};
 use crate::ring::place::position;
 use crate::ring::{
-    Ballot, Copied, Key, MAX_KEY_BYTES, Msg, Register, Report, RingActor, Row, Span, Transfer, View,
+    Actor, Ballot, Copied, Key, MAX_KEY_BYTES, Message, Register, Report, Row, Span, Transfer, View,
 };
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -66,7 +66,7 @@ pub const SPANS: usize = 4;
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// Replaces the state transfers of the previous view, `last`, with those of the installed view.
     /// Returns whether this node has any range to fetch.
-    pub(super) fn plan_transfers(&self, id: Id, state: &mut NodeState<S>, last: &View) -> bool {
+    pub(super) fn plan_transfers(&self, id: Id, state: &mut AcceptorState<S>, last: &View) -> bool {
         let mut fetched = last.fetches(id);
         fetched.retain(|span| state.has_begun(*span) && self.keeps(Rule::FetchedKept));
         for upto in std::mem::take(&mut state.transfers).into_keys() {
@@ -100,7 +100,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 
     /// Requests the next rows of the active transfers. If all transfers are complete, reports that
     /// to the coordinators.
-    pub(super) fn fetch_on(&self, id: Id, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
+    pub(super) fn fetch_on(&self, id: Id, state: &AcceptorState<S>, out: &mut Out<Actor<S, M>>) {
         if state.transfers.is_empty() {
             return self.report(state, out);
         }
@@ -112,7 +112,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 
     /// Starts the next transfers, and deletes the stale rows in their token ranges. A transfer with
     /// no replica to fetch from completes immediately.
-    fn begin(&self, id: Id, state: &mut NodeState<S>) {
+    fn begin(&self, id: Id, state: &mut AcceptorState<S>) {
         loop {
             let mut first = state.transfers.iter().take(self.spans);
             let next = first.find(|(_, transfer)| !transfer.begun);
@@ -131,17 +131,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     fn fetch_span(
         &self,
         id: Id,
-        state: &NodeState<S>,
+        state: &AcceptorState<S>,
         upto: u64,
         transfer: &Transfer,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let epoch = state.view.epoch;
         let span = Span { from: transfer.from, upto };
         for source in plan::sources(&state.view, upto) {
             if source != id && !transfer.done.contains(&source) {
                 let after = transfer.partly.get(&source).cloned();
-                out.send(source, Msg::Fetch(Fetch { epoch, span, after }));
+                out.send(source, Message::Fetch(Fetch { epoch, span, after }));
             }
         }
     }
@@ -151,10 +151,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     pub(super) fn on_fetch(
         &self,
         id: Id,
-        state: &NodeState<S>,
+        state: &AcceptorState<S>,
         src: Id,
         Fetch { span, after, .. }: Fetch,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if !plan::sources(&state.view, span.upto).contains(&id) {
             return;
@@ -165,17 +165,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             (Vec::new(), false)
         };
         let (floors, epoch) = (state.floors, state.view.epoch);
-        out.send(src, Msg::Rows(Rows { epoch, span, after, rows, more, floors }));
+        out.send(src, Message::Rows(Rows { epoch, span, after, rows, more, floors }));
     }
 
     /// Merges a page of rows from a source replica, saves the progress, and requests more.
     pub(super) fn on_rows(
         &self,
         id: Id,
-        state: &mut Cow<'_, NodeState<S>>,
+        state: &mut Cow<'_, AcceptorState<S>>,
         src: Id,
         Rows { span, after, rows, more, floors, .. }: Rows,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some(transfer) = state.transfers.get(&span.upto) else {
             return;
@@ -212,7 +212,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             self.report(state, out);
         } else if more && let Some(transfer) = state.transfers.get(&span.upto) {
             let after = transfer.partly.get(&src).cloned();
-            out.send(src, Msg::Fetch(Fetch { epoch: state.view.epoch, span, after }));
+            out.send(src, Message::Fetch(Fetch { epoch: state.view.epoch, span, after }));
         } else if !state.transfers.contains_key(&span.upto)
             && let Some((upto, transfer)) = state.transfers.iter().nth(self.spans - 1)
         {
@@ -220,14 +220,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    pub(super) fn report(&self, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
+    pub(super) fn report(&self, state: &AcceptorState<S>, out: &mut Out<Actor<S, M>>) {
         let epoch = state.view.epoch;
         let report = coordinator::Msg::Report(Report::Stabilized { epoch });
-        out.broadcast(&state.view.coordinators, &Msg::Views(report));
+        out.broadcast(&state.view.coordinators, &Message::Views(report));
     }
 
     /// Stores the progress of a token range's transfer, or removes the transfer if it is complete.
-    fn save_progress(&self, id: Id, state: &mut NodeState<S>, upto: u64, transfer: Transfer) {
+    fn save_progress(&self, id: Id, state: &mut AcceptorState<S>, upto: u64, transfer: Transfer) {
         debug_assert!(state.view.new.replicas(upto).contains(&id), "only new replicas fetch");
         let is_complete = if self.keeps(Mechanism::FetchMajority) {
             plan::is_complete(&state.view, upto, id, &transfer.done)
@@ -243,7 +243,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     }
 }
 
-impl<S: Store<Key, Row>> NodeState<S> {
+impl<S: Store<Key, Row>> AcceptorState<S> {
     /// Returns up to `max` registers of a span after a cursor, and whether there are more.
     fn part(&self, span: Span, after: Option<(u64, kv::Key)>, max: usize) -> (Vec<Copied>, bool) {
         let last = Key::Register(span.upto, kv::Key::from(vec![0xff; MAX_KEY_BYTES]));

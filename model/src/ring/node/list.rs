@@ -23,13 +23,13 @@
 //!
 //! The node limits the registers and bytes that it reads for an answer, whatever the request says.
 
-use super::NodeState;
+use super::AcceptorState;
 use super::fetch::READ;
-use super::memory::{Memory, Rule::CopyFenced};
+use super::memory::Rule::CopyFenced;
 use crate::mechanism::{Keeps, Mechanisms, Rule, Rules};
 use crate::ring::listing::At;
 use crate::ring::msg::{Scan, Scanned};
-use crate::ring::{Ballot, Key, Listed, Msg, Node, RingActor, Row};
+use crate::ring::{Actor, Ballot, Key, Listed, Message, Node, Row};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::ops::Bound;
@@ -45,27 +45,26 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     pub(super) fn on_scan(
         &self,
         id: Id,
-        (state, memory): (&NodeState<S>, &Memory),
+        state: &AcceptorState<S>,
         src: Id,
         Scan { ticket, after, limit, .. }: Scan,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if limit == 0 {
             return;
         }
-        let (rows, upto) = state.list(id, memory, after, limit as usize, self.rules);
+        let (rows, upto) = state.list(id, after, limit as usize, self.rules);
         let epoch = state.view.epoch;
-        out.send(src, Msg::Scanned(Scanned { epoch, ticket, rows, upto }));
+        out.send(src, Message::Scanned(Scanned { epoch, ticket, rows, upto }));
     }
 }
 
-impl<S: Store<Key, Row>> NodeState<S> {
+impl<S: Store<Key, Row>> AcceptorState<S> {
     /// Returns a page of registers after the cursor `after`, and the cursor for the next page
     /// (`None` at the end of the ring).
     fn list(
         &self,
         id: Id,
-        memory: &Memory,
         after: Option<At>,
         limit: usize,
         rules: Rules,
@@ -84,7 +83,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
                 if is_something && self.view.old_replicas(at).contains(&id) {
                     let is_current = register.accepted.epoch == self.view.epoch
                         || !rules.keeps(Rule::ListedAsVote);
-                    let promised = memory.bound(&register, CopyFenced);
+                    let promised = self.memory.bound(&register, CopyFenced);
                     let is_vote = register.voted || (is_current && promised == register.accepted);
                     let is_live = register.content.value.is_some();
                     let row = Listed { key: key.clone(), accepted: register.accepted, is_live };
@@ -112,10 +111,10 @@ mod tests {
     use crate::mechanism::Intact;
     use crate::ring::listing::{Page, merge};
     use crate::ring::place::position;
-    use crate::ring::{Content, Floors, MAX_KEY_BYTES, Register, Ring, RingState, Timeouts, View};
+    use crate::ring::{ActorState, Content, Floors, MAX_KEY_BYTES, Register, Ring, Timeouts, View};
     use crate::store::MapStore;
     use crate::tests::Solo;
-    use stateright::actor::{Actor, Command};
+    use stateright::actor::{Actor as _, Command};
     use std::borrow::Cow;
     use std::collections::BTreeMap;
 
@@ -139,13 +138,13 @@ mod tests {
             let register = Register { promised: accepted, accepted, voted: true, content };
             Node::plant(&mut store, &kv::Key::from(format!("{n}").as_str()), register);
         }
-        let node = RingActor::Node(Node::new(16, Timeouts::default()));
+        let node = Actor::Node(Node::new(16, Timeouts::default()));
         let state = node.on_start(id, &Some(store), &mut Out::new());
         let mut out = Out::new();
-        let scan = Msg::Scan(Scan { epoch: 1, ticket: 7, after, limit });
+        let scan = Message::Scan(Scan { epoch: 1, ticket: 7, after, limit });
         node.on_msg(id, &mut Cow::Borrowed(&state), Id::from(8), scan, &mut out);
         out.iter().find_map(|command| match command {
-            Command::Send(_, Msg::Scanned(Scanned { ticket: 7, rows, upto, .. })) => {
+            Command::Send(_, Message::Scanned(Scanned { ticket: 7, rows, upto, .. })) => {
                 Some((rows.clone(), upto.clone()))
             }
             _ => None,
@@ -165,9 +164,9 @@ mod tests {
         let mut store = Ours::default();
         Node::init(&mut store, three());
         Node::plant(&mut store, &"k".into(), register);
-        let node = Solo::start(RingActor::Node(Node::new(16, Timeouts::default())), id, store);
-        let RingState::Node(state) = node.state else { panic!("it runs") };
-        let (rows, upto) = state.list(node.id, &Memory::default(), None, 9, Rules::default());
+        let node = Solo::start(Actor::Node(Node::new(16, Timeouts::default())), id, store);
+        let ActorState::Node(state) = node.state else { panic!("it runs") };
+        let (rows, upto) = state.list(node.id, None, 9, Rules::default());
         (node.id, Page { epoch: 1, rows, upto })
     }
 

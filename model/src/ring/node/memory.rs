@@ -14,15 +14,17 @@
 //! syncs of other keys. So the node tracks what it has saved, and sends itself a `Synced`, which
 //! like any message waits for the disk.
 //!
-//! Earlier releases know no ceiling. So a node stores its first one when it gets a `PrepareKeys`,
-//! which no gateway sends until all nodes are upgraded. Until then it saves each promise.
+//! Releases below the feature level [`GROUPS`](crate::ring::wire::GROUPS) know no ceiling, and would
+//! forget these promises. So a node saves each promise until its process has stored that level,
+//! which keeps those releases from starting.
 
-use super::{NodeState, replace};
+use super::{AcceptorState, Node, replace};
 use crate::kv;
 use crate::mechanism::Mechanisms;
-use crate::ring::{Ballot, Floors, Key, Register, RingActor, Row};
+use crate::ring::limits::Limits;
+use crate::ring::{Actor, Ballot, Floors, Key, Register, Row};
 use crate::store::Store;
-use stateright::actor::Out;
+use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,18 +32,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// after its next start. The released `Key` cannot grow, and a replica has no other use for this.
 const CEILING: Key = Key::Started;
 
-/// The bounds of the distance between a new ceiling and the promise that needs it. A short one
-/// costs syncs. After a crash, a long one costs a rewrite of each tombstone below it. So it doubles
-/// with each new ceiling, and halves with each sweep.
-const MIN_MARGIN: u64 = 1 << 12;
-const MAX_MARGIN_DOUBLINGS: u32 = 20;
-
-/// The size from which the promises are written to the store. Each counts [`OVERHEAD`] more.
-const MAX_BYTES: usize = 4 << 20;
+/// The bytes that a promise in memory counts for, besides its key and its content.
 const OVERHEAD: usize = 256;
-
-/// The number of unsynced registers from which all count as unsynced.
-const MAX_UNSYNCED: usize = 1 << 14;
 
 /// A rule that a mutant can disable.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
@@ -85,10 +77,139 @@ struct Saves {
     has_others: bool,
 }
 
+impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
+    /// Lets promises stay in memory from now on, if the feature level allows it. The saves so far
+    /// were not tracked.
+    pub(super) fn on_level(&self, state: &mut Cow<'_, AcceptorState<S>>, level: u32) {
+        if state.memory.ceiling.is_none() && self.allows_memory(level) {
+            state.to_mut().memory.set_ceiling(Ballot::default());
+        }
+    }
+
+    /// Notes that the disk has the saves that came before the node sent itself this message.
+    pub(super) fn on_synced(&self, id: Id, state: &mut Cow<'_, AcceptorState<S>>, src: Id) {
+        if src == id && state.memory.unsynced[0] != Saves::default() {
+            state.to_mut().memory.unsynced[0] = Saves::default();
+        }
+    }
+
+    /// Saves all promises, now and from now on, and lowers the ceiling to the fence.
+    pub(super) fn on_stopping(
+        &self,
+        state: &mut Cow<'_, AcceptorState<S>>,
+        out: &mut Out<Actor<S, M>>,
+    ) {
+        if state.memory.is_stopping {
+            return;
+        }
+        let state = state.to_mut();
+        state.memory.is_stopping = true;
+        if state.memory.keeps(Rule::SavedAtStop) && !state.memory.registers.is_empty() {
+            state.save_promises(out);
+        }
+        if state.memory.ceiling > Some(state.memory.fence) {
+            state.save_ceiling(state.memory.fence, out);
+        }
+    }
+
+    /// Records a register with a new promise. `was_missing` says that the node had none for the key.
+    pub(super) fn promise(
+        &self,
+        state: &mut AcceptorState<S>,
+        at: u64,
+        key: kv::Key,
+        register: Register,
+        was_missing: bool,
+        out: &mut Out<Actor<S, M>>,
+    ) {
+        let memory = &mut state.memory;
+        // An empty register in the store exempts ballots from the floor, and so has to be current.
+        let is_stored_empty = register.accepted == Ballot::default()
+            && !was_missing
+            && memory.register(at, &key).is_none();
+        let Some(ceiling) = memory.ceiling.filter(|_| !is_stored_empty && !memory.is_stopping)
+        else {
+            replace(&mut state.store, at, key, register.is_tombstone(), register);
+            memory.note_save();
+            return out.save(state.store.clone());
+        };
+        if ceiling < register.promised {
+            self.raise_ceiling(state, register.promised, out);
+        }
+        let memory = &mut state.memory;
+        memory.bytes += bytes(&key, &register);
+        if let Some(old) = memory.registers.insert((at, key.clone()), register) {
+            memory.bytes -= bytes(&key, &old);
+        }
+        if memory.bytes >= self.limits.promised_bytes {
+            state.save_promises(out);
+        }
+    }
+
+    fn raise_ceiling(
+        &self,
+        state: &mut AcceptorState<S>,
+        Ballot { epoch, n, .. }: Ballot,
+        out: &mut Out<Actor<S, M>>,
+    ) {
+        let margin = self.limits.margin << state.memory.doublings;
+        state.memory.doublings = self.limits.margin_doublings.min(state.memory.doublings + 1);
+        state.save_ceiling(Ballot { epoch, n: n + margin, ..Ballot::default() }, out);
+    }
+}
+
+/// Writes the promises in memory to the store, if there are any.
+pub(super) fn write_back<S: Store<Key, Row>, M: Mechanisms>(
+    state: &mut Cow<'_, AcceptorState<S>>,
+    out: &mut Out<Actor<S, M>>,
+) {
+    if !state.memory.registers.is_empty() {
+        state.to_mut().save_promises(out);
+    }
+}
+
+/// Halves the distance between the next ceiling and its promise, unless that is the shortest.
+pub(super) fn halve_margin<S: Clone>(state: &mut Cow<'_, AcceptorState<S>>) {
+    if let Some(doublings) = state.memory.doublings.checked_sub(1) {
+        state.to_mut().memory.doublings = doublings;
+    }
+}
+
+impl<S: Store<Key, Row>> AcceptorState<S> {
+    /// Returns a key's register with its newest promise, and whether it is missing.
+    pub(super) fn find_promised(&self, at: u64, key: &kv::Key) -> (Cow<'_, Register>, bool) {
+        if let Some(register) = self.memory.register(at, key) {
+            return (Cow::Borrowed(register), false);
+        }
+        let (register, is_missing) = self.find(at, key);
+        (Cow::Owned(register), is_missing)
+    }
+
+    fn save_promises<M: Mechanisms>(&mut self, out: &mut Out<Actor<S, M>>) {
+        for ((at, key), register) in std::mem::take(&mut self.memory.registers) {
+            replace(&mut self.store, at, key, register.is_tombstone(), register);
+        }
+        self.memory.bytes = 0;
+        self.memory.note_save();
+        out.save(self.store.clone());
+    }
+
+    fn save_ceiling<M: Mechanisms>(&mut self, ballot: Ballot, out: &mut Out<Actor<S, M>>) {
+        self.memory.set_ceiling(ballot);
+        self.store.put(CEILING, Row::Floors(Floors { ballot, version: 0 }));
+        out.save(self.store.clone());
+    }
+}
+
 impl Memory {
-    /// Returns the memory of a node that starts from this store.
-    pub(crate) fn start(store: &impl Store<Key, Row>, without: Option<Rule>) -> Self {
-        let ceiling = Self::ceiling_in(|key| store.get(key));
+    /// Returns the memory of a node that starts from this store. Promises stay in it if the store
+    /// has a ceiling, or if that `is_allowed` already.
+    pub(super) fn start(
+        store: &impl Store<Key, Row>,
+        is_allowed: bool,
+        without: Option<Rule>,
+    ) -> Self {
+        let ceiling = Self::ceiling_in(|key| store.get(key)).or(is_allowed.then(Ballot::default));
         Memory { ceiling, fence: ceiling.unwrap_or_default(), without, ..Memory::default() }
     }
 
@@ -117,27 +238,6 @@ impl Memory {
         if self.keeps(rule) { register.promised.max(self.fence) } else { register.promised }
     }
 
-    /// Returns a key's register, and whether it is missing.
-    pub(super) fn find<'a, S: Store<Key, Row>>(
-        &'a self,
-        state: &NodeState<S>,
-        at: u64,
-        key: &kv::Key,
-    ) -> (Cow<'a, Register>, bool) {
-        if let Some(register) = self.register(at, key) {
-            return (Cow::Borrowed(register), false);
-        }
-        let (register, is_missing) = state.find(at, key);
-        (Cow::Owned(register), is_missing)
-    }
-
-    /// Lets promises stay in memory from now on. The saves so far were not tracked.
-    pub(crate) fn enable(&mut self) {
-        if self.ceiling.is_none() {
-            self.set_ceiling(Ballot::default());
-        }
-    }
-
     fn set_ceiling(&mut self, ballot: Ballot) {
         self.ceiling = Some(ballot);
         if self.keeps(Rule::CeilingSynced) {
@@ -145,128 +245,37 @@ impl Memory {
         }
     }
 
-    /// Records a register with a new promise. `was_missing` is the result of [`find`](Self::find).
-    pub(super) fn promise<S: Store<Key, Row>, M: Mechanisms>(
-        &mut self,
-        state: &mut Cow<'_, NodeState<S>>,
-        (at, key): (u64, kv::Key),
-        (register, was_missing): (Register, bool),
-        out: &mut Out<RingActor<S, M>>,
-    ) {
-        // An empty register in the store exempts ballots from the floor, and so has to be current.
-        let is_stored_empty = register.accepted == Ballot::default()
-            && !was_missing
-            && self.register(at, &key).is_none();
-        let Some(ceiling) = self.ceiling.filter(|_| !is_stored_empty && !self.is_stopping) else {
-            let state = state.to_mut();
-            replace(&mut state.store, at, key, register.is_tombstone(), register);
-            self.note_save();
-            return out.save(state.store.clone());
-        };
-        if ceiling < register.promised {
-            self.raise_ceiling(state.to_mut(), register.promised, out);
-        }
-        self.bytes += bytes(&key, &register);
-        if let Some(old) = self.registers.insert((at, key.clone()), register) {
-            self.bytes -= bytes(&key, &old);
-        }
-        if self.bytes >= MAX_BYTES {
-            self.write_back(state, out);
-        }
-    }
-
-    fn raise_ceiling<S: Store<Key, Row>, M: Mechanisms>(
-        &mut self,
-        state: &mut NodeState<S>,
-        Ballot { epoch, n, .. }: Ballot,
-        out: &mut Out<RingActor<S, M>>,
-    ) {
-        let ballot = Ballot { epoch, n: n + (MIN_MARGIN << self.doublings), ..Ballot::default() };
-        self.doublings = MAX_MARGIN_DOUBLINGS.min(self.doublings + 1);
-        self.save_ceiling(state, ballot, out);
-    }
-
-    fn save_ceiling<S: Store<Key, Row>, M: Mechanisms>(
-        &mut self,
-        state: &mut NodeState<S>,
-        ballot: Ballot,
-        out: &mut Out<RingActor<S, M>>,
-    ) {
-        self.set_ceiling(ballot);
-        state.store.put(CEILING, Row::Floors(Floors { ballot, version: 0 }));
-        out.save(state.store.clone());
-    }
-
-    /// Saves all promises, now and from now on, and lowers the ceiling to the fence.
-    pub(crate) fn on_stopping<S: Store<Key, Row>, M: Mechanisms>(
-        &mut self,
-        state: &mut Cow<'_, NodeState<S>>,
-        out: &mut Out<RingActor<S, M>>,
-    ) {
-        self.is_stopping = true;
-        if self.keeps(Rule::SavedAtStop) {
-            self.write_back(state, out);
-        }
-        if self.ceiling > Some(self.fence) {
-            self.save_ceiling(state.to_mut(), self.fence, out);
-        }
-    }
-
-    pub(super) fn halve_margin(&mut self) {
-        self.doublings = self.doublings.saturating_sub(1);
-    }
-
     /// Forgets the promise of a register that has accepted, and that is about to be saved.
-    pub(super) fn accept(&mut self, at: u64, key: &kv::Key) {
+    pub(super) fn accept(&mut self, at: u64, key: &kv::Key, limits: &Limits) {
         if let Some(old) = self.registers.remove(&(at, key.clone())) {
             self.bytes -= bytes(key, &old);
         }
-        if self.unsynced[1].positions.len() >= MAX_UNSYNCED {
+        if self.unsynced[1].positions.len() >= limits.unsynced_registers {
             self.note_save();
         } else if self.ceiling.is_some() && self.keeps(Rule::RegisterSynced) {
             self.unsynced[1].positions.insert(at);
         }
     }
 
-    /// Writes all promises to the store.
-    pub(super) fn write_back<S: Store<Key, Row>, M: Mechanisms>(
-        &mut self,
-        state: &mut Cow<'_, NodeState<S>>,
-        out: &mut Out<RingActor<S, M>>,
-    ) {
-        if self.registers.is_empty() {
-            return;
-        }
-        let state = state.to_mut();
-        for ((at, key), register) in std::mem::take(&mut self.registers) {
-            replace(&mut state.store, at, key, register.is_tombstone(), register);
-        }
-        self.bytes = 0;
-        self.note_save();
-        out.save(state.store.clone());
-    }
-
     /// Notes a save that may have changed any row.
-    pub(crate) fn note_save(&mut self) {
+    pub(super) fn note_save(&mut self) {
         self.unsynced[1].has_others = self.ceiling.is_some();
     }
 
-    /// Tells whether the disk has all that a promise reports about the key at this position.
-    pub(crate) fn is_synced(&self, at: u64) -> bool {
-        self.unsynced.iter().all(|saves| !saves.has_others && !saves.positions.contains(&at))
+    /// Tells whether the disk is known to have all that a promise reports about the key at this
+    /// position. A node that saves every promise does not keep track.
+    pub(super) fn is_synced(&self, at: u64) -> bool {
+        let is_untouched = |saves: &Saves| !saves.has_others && !saves.positions.contains(&at);
+        self.ceiling.is_some() && self.unsynced.iter().all(is_untouched)
     }
 
     /// Returns whether the node has to send itself a `Synced` now. At most one is on its way.
-    pub(crate) fn awaits_sync(&mut self) -> bool {
-        let is_due = self.unsynced[0] == Saves::default() && self.unsynced[1] != Saves::default();
-        if is_due {
-            self.unsynced.swap(0, 1);
-        }
-        is_due
+    pub(super) fn awaits_sync(&self) -> bool {
+        self.unsynced[0] == Saves::default() && self.unsynced[1] != Saves::default()
     }
 
-    pub(crate) fn on_synced(&mut self) {
-        self.unsynced[0] = Saves::default();
+    pub(super) fn begin_sync(&mut self) {
+        self.unsynced.swap(0, 1);
     }
 
     fn keeps(&self, rule: Rule) -> bool {

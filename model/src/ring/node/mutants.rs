@@ -1,9 +1,9 @@
 //! Deliberately faulty code for [mutants](crate::mechanism) of a ring's node. The real protocol
 //! never runs it.
 
-use super::{Node, NodeState, forget_promises};
+use super::{AcceptorState, Node, forget_promises};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
-use crate::ring::{Ballot, Key, RingActor, Row};
+use crate::ring::{Actor, Ballot, Key, Row};
 use crate::store::Store;
 use stateright::actor::Out;
 
@@ -11,7 +11,7 @@ use stateright::actor::Out;
 pub(super) fn before_start<S: Store<Key, Row>, M: Mechanisms>(
     node: &Node<S, M>,
     store: &mut S,
-    out: &mut Out<RingActor<S, M>>,
+    out: &mut Out<Actor<S, M>>,
 ) {
     if !node.keeps(Mechanism::PromiseDurable) {
         forget_promises(store);
@@ -22,8 +22,8 @@ pub(super) fn before_start<S: Store<Key, Row>, M: Mechanisms>(
 /// Makes a mutant report its fetch as complete while it is still fetching.
 pub(super) fn before_fetching<S: Store<Key, Row>, M: Mechanisms>(
     node: &Node<S, M>,
-    state: &NodeState<S>,
-    out: &mut Out<RingActor<S, M>>,
+    state: &AcceptorState<S>,
+    out: &mut Out<Actor<S, M>>,
 ) {
     if !node.keeps(Mechanism::FetchThenVote) {
         node.report(state, out);
@@ -31,7 +31,7 @@ pub(super) fn before_fetching<S: Store<Key, Row>, M: Mechanisms>(
 }
 
 /// Makes a mutant forget the highest purged ballot, so that the next purge can lower it.
-pub(super) fn before_purging<S, M: Mechanisms>(node: &Node<S, M>, state: &mut NodeState<S>) {
+pub(super) fn before_purging<S, M: Mechanisms>(node: &Node<S, M>, state: &mut AcceptorState<S>) {
     if !node.keeps(Rule::FloorRaised) {
         state.floors.ballot = Ballot::default();
     }

@@ -6,18 +6,18 @@
 //! each round:
 //!
 //! 1. It sends every other replica of a slice a [`Digest`] of the registers that the two have in
-//!    common: their count, and a sum over keys and accepted ballots ([`Compare`](Msg::Compare)).
+//!    common: their count, and a sum over keys and accepted ballots ([`Compare`](Message::Compare)).
 //!    Equal ballots have equal contents.
 //! 2. The peer answers that its registers are the same, or lists them
-//!    ([`Compared`](Msg::Compared)).
+//!    ([`Compared`](Message::Compared)).
 //! 3. The node asks for the registers for which the peer has accepted a higher ballot
-//!    ([`Want`](Msg::Want)).
-//! 4. The peer sends them ([`Copies`](Msg::Copies)) in pages of bounded size, with one page in
+//!    ([`Want`](Message::Want)).
+//! 4. The peer sends them ([`Copies`](Message::Copies)) in pages of bounded size, with one page in
 //!    flight per peer.
 //!
 //! Each node pulls only what *it* lacks. Nothing is retried: the next round makes up for a lost
 //! message. Besides, a gateway whose read shows that a replica is behind tells that replica so
-//! ([`Behind`](Msg::Behind)), and the replica continues from step 3.
+//! ([`Behind`](Message::Behind)), and the replica continues from step 3.
 //!
 //! A round reads every register three times, so repair dominates the cost of an idle node. After
 //! its first round in a view, a node with many keys therefore slows down. When it receives a missed
@@ -43,7 +43,7 @@
 //! older epochs.
 
 use super::fetch::{PART_BYTES, READ};
-use super::{Node, NodeState, RepairCursor, put};
+use super::{AcceptorState, Node, RepairCursor, put};
 use crate::kv;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::ring::bounds::SHOWN;
@@ -52,7 +52,7 @@ use crate::ring::listing::At;
 use crate::ring::msg::{Behind, Compare, Compared, Copies, Want};
 use crate::ring::place::position;
 use crate::ring::{
-    Ballot, Copied, Digest, Key, Listed, Msg, Register, RingActor, Row, Slice, Timer,
+    Actor, Ballot, Copied, Digest, Key, Listed, Message, Register, Row, Slice, Timer,
 };
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -108,8 +108,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     pub(super) fn on_repair_timer(
         &self,
         id: Id,
-        state: &mut Cow<'_, NodeState<S>>,
-        out: &mut Out<RingActor<S, M>>,
+        state: &mut Cow<'_, AcceptorState<S>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some(rest) = &self.timeouts.repair else { return };
         if !state.view.is_stable() || !state.view.new.has(id) {
@@ -136,7 +136,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         for other in state.neighbours(id, &slice) {
             let digest = digests.remove(&other).unwrap_or_default();
             let (epoch, slice) = (state.view.epoch, slice.clone());
-            out.send(other, Msg::Compare(Compare { epoch, slice, digest }));
+            out.send(other, Message::Compare(Compare { epoch, slice, digest }));
         }
         let is_last = slice.upto.is_none();
         let Range { start, end } = self.timeouts.slice;
@@ -150,7 +150,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     }
 
     /// Ends the pause before the next comparison.
-    pub(crate) fn on_compare_now(&self, out: &mut Out<RingActor<S, M>>) {
+    pub(super) fn on_compare_now(&self, out: &mut Out<Actor<S, M>>) {
         if self.timeouts.repair.is_some() {
             out.set_timer(Timer::Repair, Duration::ZERO..Duration::ZERO);
         }
@@ -160,10 +160,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     pub(super) fn on_compare(
         &self,
         id: Id,
-        state: &NodeState<S>,
+        state: &AcceptorState<S>,
         src: Id,
         Compare { slice, digest, .. }: Compare,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if !state.view.is_stable() {
             return;
@@ -181,17 +181,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let is_same = looked.is_none() && own == digest;
         let rows = (!is_same).then_some(rows);
         let epoch = state.view.epoch;
-        out.send(src, Msg::Compared(Compared { epoch, slice, rows, looked }));
+        out.send(src, Message::Compared(Compared { epoch, slice, rows, looked }));
     }
 
     /// Asks another replica for those of its listed registers that this node has missed.
     pub(super) fn on_compared(
         &self,
         id: Id,
-        state: &NodeState<S>,
+        state: &AcceptorState<S>,
         src: Id,
         Compared { slice, rows, looked, .. }: Compared,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some(rows) = rows.filter(|_| state.view.is_stable()) else { return };
         let missed =
@@ -201,7 +201,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let then = looked.map(|looked| Slice { after: Some(looked), upto: slice.upto });
         if !keys.is_empty() {
             let epoch = state.view.epoch;
-            out.send(src, Msg::Want(Want { epoch, keys, then }));
+            out.send(src, Message::Want(Want { epoch, keys, then }));
         } else if let Some(then) = then {
             self.compare(id, state, src, then, out);
         }
@@ -211,10 +211,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     pub(super) fn on_want(
         &self,
         id: Id,
-        state: &NodeState<S>,
+        state: &AcceptorState<S>,
         src: Id,
         Want { keys, then, .. }: Want,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if !state.view.is_stable() {
             return;
@@ -235,17 +235,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             }
         }
         let (rest, epoch) = (keys.collect(), state.view.epoch);
-        out.send(src, Msg::Copies(Copies { epoch, rows, rest, then }));
+        out.send(src, Message::Copies(Copies { epoch, rows, rest, then }));
     }
 
     /// Stores missed registers as copies, not votes, and asks for the remaining ones.
     pub(super) fn on_copies(
         &self,
         id: Id,
-        state: &mut Cow<'_, NodeState<S>>,
+        state: &mut Cow<'_, AcceptorState<S>>,
         src: Id,
         Copies { rows, rest, then, .. }: Copies,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if !state.view.is_stable() {
             return;
@@ -276,7 +276,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let epoch = state.view.epoch;
         if is_given && !rest.is_empty() {
-            out.send(src, Msg::Want(Want { epoch, keys: rest, then }));
+            out.send(src, Message::Want(Want { epoch, keys: rest, then }));
         } else if let Some(then) = then {
             self.compare(id, state, src, then, out);
         }
@@ -287,9 +287,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     pub(super) fn on_behind(
         &self,
         id: Id,
-        state: &NodeState<S>,
+        state: &AcceptorState<S>,
         Behind { key, .. }: Behind,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let at = position(&key);
         if !state.view.is_stable() || !self.serves(id, state, at) {
@@ -297,7 +297,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         for other in state.view.replicas(at).into_iter().filter(|other| *other != id) {
             let (epoch, keys) = (state.view.epoch, vec![key.clone()]);
-            out.send(other, Msg::Want(Want { epoch, keys, then: None }));
+            out.send(other, Message::Want(Want { epoch, keys, then: None }));
         }
     }
 
@@ -305,10 +305,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     fn compare(
         &self,
         id: Id,
-        state: &NodeState<S>,
+        state: &AcceptorState<S>,
         other: Id,
         slice: Slice,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let (Slice { after, upto }, mut digest) = (slice, Digest::default());
         let (from, to) = (after.as_ref(), upto.as_ref());
@@ -320,7 +320,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             true
         });
         let (slice, epoch) = (Slice { after, upto: looked.or(upto) }, state.view.epoch);
-        out.send(other, Msg::Compare(Compare { epoch, slice, digest }));
+        out.send(other, Message::Compare(Compare { epoch, slice, digest }));
     }
 
     /// Returns whether to copy another replica's register. Its ballot must exceed the local
@@ -329,7 +329,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     fn may_copy(
         &self,
         id: Id,
-        state: &NodeState<S>,
+        state: &AcceptorState<S>,
         other: Id,
         key: &kv::Key,
         ballot: Ballot,
@@ -349,7 +349,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     }
 }
 
-impl<S: Store<Key, Row>> NodeState<S> {
+impl<S: Store<Key, Row>> AcceptorState<S> {
     /// Calls `show` with each register that this node replicates, and with its replica set, until
     /// `show` returns false or a limit is reached. Returns where it stopped, or `None` at the end.
     fn scan_slice(

@@ -6,10 +6,10 @@
 //! ranges of its own.
 
 use super::fetch::READ;
-use super::{Node, NodeState};
+use super::{AcceptorState, Node};
 use crate::kv;
 use crate::mechanism::Mechanisms;
-use crate::ring::{Key, RingState, Row, Transfer};
+use crate::ring::{ActorState, Key, Row, Transfer};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::ops::Bound;
@@ -17,15 +17,15 @@ use std::ops::Bound;
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// Returns the state in which a node would start from this store, or `None` if it would refuse
     /// to start.
-    pub fn rescue(&self, id: Id, store: S) -> Option<NodeState<S>> {
-        let RingState::Node(state) = self.on_start(id, &Some(store), &mut Out::new()) else {
+    pub fn rescued(&self, id: Id, store: S) -> Option<AcceptorState<S>> {
+        let ActorState::Node(state) = self.on_start(id, &Some(store), &mut Out::new()) else {
             return None;
         };
         Some(state)
     }
 }
 
-impl<S: Store<Key, Row>> NodeState<S> {
+impl<S: Store<Key, Row>> AcceptorState<S> {
     /// Returns this node's keys with their values, in ring order. Reads one page at a time.
     pub fn into_pairs(self, id: Id) -> impl Iterator<Item = (kv::Key, kv::Value)> {
         let is_member = self.view.members().contains(&id);
@@ -83,7 +83,7 @@ mod tests {
         keys.sort();
         for id in [0, 9].map(Id::from) {
             let node = Node::new(16, Timeouts::default());
-            let state = node.rescue(id, store.clone()).expect("it starts");
+            let state = node.rescued(id, store.clone()).expect("it starts");
             let mut found: Vec<_> = state.into_pairs(id).map(|(key, _)| key).collect();
             found.sort();
             let is_own = |key: &&kv::Key| ring.replicas(position(key)).contains(&id);
@@ -102,7 +102,7 @@ mod tests {
             let transfer = Transfer { from, begun, ..Transfer::default() };
             store.put(Key::Transfer(upto), Row::Transfer(transfer));
         }
-        let state = Node::new(16, Timeouts::default()).rescue(id, store).expect("it starts");
+        let state = Node::new(16, Timeouts::default()).rescued(id, store).expect("it starts");
         let left_out: Vec<_> = (0..50).filter(|at| !state.holds(id, *at)).collect();
         assert_eq!(left_out, Vec::from_iter(30..=40));
     }

@@ -13,13 +13,12 @@
 //! when or how often it runs. If the key is absent the swap is refused, and its gateway has the
 //! tombstone accepted with its own ballot.
 
-use super::{Node, NodeState};
+use super::{AcceptorState, Node};
 use crate::kv;
 use crate::mechanism::Mechanisms;
-use crate::ring::encoding::Message;
-use crate::ring::msg::Compared;
+use crate::ring::msg::{Behind, Compared};
 use crate::ring::place::position;
-use crate::ring::{Ballot, Key, RingActor, Row};
+use crate::ring::{Actor, Ballot, Key, Message, Row};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 
@@ -32,12 +31,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// Asks the in-process client to rewrite a key's current value under a new ballot.
     pub(super) fn ask_for_rewrite(
         &self,
-        state: &NodeState<S>,
+        state: &AcceptorState<S>,
         key: kv::Key,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if let Some(client) = self.rewriter {
-            out.send(client, Message::Rewrite { epoch: state.view.epoch, key }.encode());
+            out.send(client, Message::Rewrite(Behind { epoch: state.view.epoch, key }));
         }
     }
 
@@ -45,9 +44,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// because the key's ballot does not exceed the highest purged ballot.
     pub(super) fn rewrite_below_floor(
         &self,
-        state: &NodeState<S>,
+        state: &AcceptorState<S>,
         compared: &Compared,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         for row in compared.rows.iter().flatten() {
             if row.is_live
@@ -63,7 +62,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ring::msg::{Behind, Msg};
+    use crate::ring::msg::Behind;
     use crate::ring::msg::{Held, Sweep};
     use crate::ring::node::tests::*;
     use crate::ring::{Listed, Register, Slice, Timer};
@@ -75,12 +74,12 @@ mod tests {
     }
 
     /// Returns the rewrite requests among a node's messages.
-    fn named(sent: Vec<(usize, Msg)>) -> Vec<Msg> {
+    fn named(sent: Vec<(usize, Message)>) -> Vec<Message> {
         sent.into_iter().filter(|(dst, _)| *dst == CLIENT).map(|(_, msg)| msg).collect()
     }
 
-    fn behind(key: &str) -> Msg {
-        Msg::Behind(Behind { epoch: 1, key: key.into() })
+    fn behind(key: &str) -> Message {
+        Message::Rewrite(Behind { epoch: 1, key: key.into() })
     }
 
     #[test]
@@ -97,7 +96,7 @@ mod tests {
             let content = tombstone(2).content;
             node.hears(
                 1,
-                Msg::Sweep(Sweep { epoch: 1, key: key.into(), ballot: ballot(2), content }),
+                Message::Sweep(Sweep { epoch: 1, key: key.into(), ballot: ballot(2), content }),
             )
         };
         assert_eq!(shown("promised"), [(CLIENT, behind("promised"))]);
@@ -109,7 +108,7 @@ mod tests {
         let mut node = started(&[("x", tombstone(5)), ("older", vote(1))]);
         node.fires(Timer::Sweep);
         for other in [1, 2] {
-            node.hears(other, Msg::Held(Held { epoch: 1, key: "x".into(), ballot: ballot(5) }));
+            node.hears(other, Message::Held(Held { epoch: 1, key: "x".into(), ballot: ballot(5) }));
         }
         let rows = [("below", 4, true), ("at", 5, true), ("above", 6, true), ("deleted", 4, false)];
         let rows = rows.into_iter().chain([("older", 4, true)]);
@@ -117,6 +116,9 @@ mod tests {
             rows.map(|(key, n, is_live)| Listed { key: key.into(), accepted: ballot(n), is_live });
         let slice = Slice { after: None, upto: None };
         let compared = Compared { epoch: 1, slice, rows: Some(rows.collect()), looked: None };
-        assert_eq!(named(node.hears(1, Msg::Compared(compared))), [behind("below"), behind("at")]);
+        assert_eq!(
+            named(node.hears(1, Message::Compared(compared))),
+            [behind("below"), behind("at")]
+        );
     }
 }

@@ -16,14 +16,14 @@
 //! page is sent. That happens as soon as most of the current page is purged, so the answers set the
 //! pace. After its last tombstone the node pauses.
 
-use super::memory::Memory;
 use super::memory::Rule::{CopyFenced, PurgeFenced};
-use super::{Node, NodeState, mutants, put};
+use super::memory::{self, Memory};
+use super::{AcceptorState, Node, mutants, put};
 use crate::kv;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::ring::msg::{Held, Sweep};
 use crate::ring::place::position;
-use crate::ring::{Key, Msg, Register, RingActor, Row, Timer};
+use crate::ring::{Actor, Key, Message, Register, Row, Timer};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -46,11 +46,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     pub(super) fn on_sweep_timer(
         &self,
         id: Id,
-        (state, memory): (&mut Cow<'_, NodeState<S>>, &mut Memory),
-        out: &mut Out<RingActor<S, M>>,
+        state: &mut Cow<'_, AcceptorState<S>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
-        memory.write_back(state, out);
-        memory.halve_margin();
+        memory::write_back(state, out);
+        memory::halve_margin(state);
         if let Some(sweep) = &self.timeouts.sweep {
             out.set_timer(Timer::Sweep, sweep.clone());
         }
@@ -71,11 +71,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
                 out.save(state.store.clone());
                 continue;
             }
-            if !self.is_settled(memory, &register) {
+            if !self.is_settled(&state.memory, &register) {
                 self.ask_for_rewrite(state, key.clone(), out);
             }
             if replicas.len() == 1 {
-                if self.is_settled(memory, &register) {
+                if self.is_settled(&state.memory, &register) {
                     self.purge(state.to_mut(), at, &key, &register, out);
                 }
                 continue;
@@ -86,14 +86,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             }
             for replica in replicas.into_iter().filter(|replica| *replica != id) {
                 let (key, content) = (key.clone(), register.content.clone());
-                out.send(replica, Msg::Sweep(Sweep { epoch, key, ballot, content }));
+                out.send(replica, Message::Sweep(Sweep { epoch, key, ballot, content }));
             }
         }
         self.set_sweep_timer(state, out);
     }
 
     /// Sets the timer for the next page, if there are further tombstones.
-    fn set_sweep_timer(&self, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
+    fn set_sweep_timer(&self, state: &AcceptorState<S>, out: &mut Out<Actor<S, M>>) {
         if state.unswept.is_some() {
             let Range { start, end } = self.timeouts.slice;
             let sooner =
@@ -103,7 +103,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     }
 
     /// Returns the next page of tombstones, and drops the confirmations for the previous page.
-    fn next_tombstones(&self, state: &mut Cow<'_, NodeState<S>>) -> Vec<Key> {
+    fn next_tombstones(&self, state: &mut Cow<'_, AcceptorState<S>>) -> Vec<Key> {
         let (first, end) = (Key::Tombstone(0, "".into()), Key::Register(0, "".into()));
         let from = Bound::Included(state.unswept.as_ref().unwrap_or(&first));
         let max = SWEEP_ROWS.min(self.part_rows);
@@ -124,10 +124,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     pub(super) fn on_sweep(
         &self,
         id: Id,
-        (state, memory): (&mut Cow<'_, NodeState<S>>, &mut Memory),
+        state: &mut Cow<'_, AcceptorState<S>>,
         src: Id,
         Sweep { key, ballot, content, .. }: Sweep,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let at = position(&key);
         if !state.view.is_stable() || !self.serves(id, state, at) {
@@ -135,7 +135,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let register = state.register(at, &key);
         let is_missing = !state.has(at, &key);
-        let promised = memory.bound(&register, CopyFenced);
+        let promised = state.memory.bound(&register, CopyFenced);
         let is_vote = register.voted || promised == ballot || !self.keeps(Rule::HeldAsVote);
         let is_held = (register.accepted == ballot && is_vote)
             || (is_missing && state.floors.ballot >= ballot);
@@ -152,17 +152,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             out.save(state.store.clone());
         }
         let epoch = state.view.epoch;
-        out.send(src, Msg::Held(Held { epoch, key, ballot }));
+        out.send(src, Message::Held(Held { epoch, key, ballot }));
     }
 
     /// Counts a replica's confirmation of a tombstone, and purges it when all have confirmed.
     pub(super) fn on_held(
         &self,
         id: Id,
-        (state, memory): (&mut Cow<'_, NodeState<S>>, &mut Memory),
+        state: &mut Cow<'_, AcceptorState<S>>,
         src: Id,
         Held { key, ballot, .. }: Held,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let at = position(&key);
         let known = state.sweeping.get(&key);
@@ -180,7 +180,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let register = state.register(at, &key);
         if register.accepted != ballot {
             state.sweeping.remove(&key); // the key has since been overwritten
-        } else if all && self.is_settled(memory, &register) {
+        } else if all && self.is_settled(&state.memory, &register) {
             state.sweeping.remove(&key);
             self.purge(state, at, &key, &register, out);
         } else {
@@ -202,11 +202,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// late messages cannot revive its key.
     fn purge(
         &self,
-        state: &mut NodeState<S>,
+        state: &mut AcceptorState<S>,
         at: u64,
         key: &kv::Key,
         register: &Register,
-        out: &mut Out<RingActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         mutants::before_purging(self, state);
         if self.keeps(Mechanism::BallotFloor) {
@@ -230,13 +230,13 @@ mod tests {
     use crate::ring::node::tests::*;
     use crate::ring::{Ring, Timeouts, View};
 
-    fn sweep(key: &str, n: u64) -> Msg {
+    fn sweep(key: &str, n: u64) -> Message {
         let content = tombstone(n).content;
-        Msg::Sweep(Sweep { epoch: 1, key: key.into(), ballot: ballot(n), content })
+        Message::Sweep(Sweep { epoch: 1, key: key.into(), ballot: ballot(n), content })
     }
 
-    fn held(key: &str, n: u64) -> Msg {
-        Msg::Held(Held { epoch: 1, key: key.into(), ballot: ballot(n) })
+    fn held(key: &str, n: u64) -> Message {
+        Message::Held(Held { epoch: 1, key: key.into(), ballot: ballot(n) })
     }
 
     /// Starts node 0, which has sent its tombstone of `x` in ballot 5. Node 1 has confirmed it.
@@ -374,7 +374,7 @@ mod tests {
         let mut node = sweeper();
         node.hears(COUNCIL, install(&stable(3)));
         node.fires(Timer::Sweep);
-        node.hears(2, Msg::Held(Held { epoch: 3, key: "x".into(), ballot: ballot(5) }));
+        node.hears(2, Message::Held(Held { epoch: 3, key: "x".into(), ballot: ballot(5) }));
         assert_eq!(stored(&node, "x"), Some(tombstone(5)));
     }
 

@@ -7,12 +7,12 @@ use crate::kv::OpId;
 use crate::ring::{Content, Copied, Nested, Ring, Span};
 use crate::store::MapStore;
 use crate::tests::Solo;
-use stateright::actor::{Actor, Command};
+use stateright::actor::{Actor as _, Command};
 
 type Ours = MapStore<Key, Row>;
 
 /// A node under test.
-pub(super) type Lone = Solo<RingActor<Ours>>;
+pub(super) type Lone = Solo<Actor<Ours>>;
 
 pub(super) const GATEWAY: usize = 19;
 pub(super) const COUNCIL: usize = 99;
@@ -32,13 +32,13 @@ pub(super) fn start(node: Node<Ours>, id: usize, view: View, held: &[(&str, Regi
     for (key, register) in held {
         Node::plant(&mut store, &(*key).into(), register.clone());
     }
-    Solo::start(RingActor::Node(node), id, store)
+    Solo::start(Actor::Node(node), id, store)
 }
 
 /// Returns a node's state, after checking that its store is saved.
 #[track_caller]
-pub(super) fn saved(node: &Lone) -> &NodeState<Ours> {
-    let RingState::Node(state) = &node.state else { panic!("the node does not run") };
+pub(super) fn saved(node: &Lone) -> &AcceptorState<Ours> {
+    let ActorState::Node(state) = &node.state else { panic!("the node does not run") };
     assert_eq!(node.disk.as_ref(), Some(&state.store));
     state
 }
@@ -107,21 +107,21 @@ fn op() -> OpId {
     OpId { gateway: Id::from(GATEWAY), incarnation: 1, lane: 0, seq: 1 }
 }
 
-pub(super) fn read(epoch: u64, key: &str) -> Msg {
-    Msg::Read(Read { epoch, id: op(), key: key.into() })
+pub(super) fn read(epoch: u64, key: &str) -> Message {
+    Message::Read(Read { epoch, id: op(), key: key.into() })
 }
 
-pub(super) fn prepare(key: &str, n: u64) -> Msg {
-    Msg::Prepare(Prepare { id: op(), key: key.into(), ballot: ballot(n) })
+pub(super) fn prepare(key: &str, n: u64) -> Message {
+    Message::Prepare(Prepare { id: op(), key: key.into(), ballot: ballot(n) })
 }
 
 /// Returns the `Accept` message that makes a node store the given register.
-pub(super) fn accept(key: &str, Register { accepted, content, .. }: Register) -> Msg {
-    Msg::Accept(Accept { id: op(), key: key.into(), ballot: accepted, content, rider: None })
+pub(super) fn accept(key: &str, Register { accepted, content, .. }: Register) -> Message {
+    Message::Accept(Accept { id: op(), key: key.into(), ballot: accepted, content, rider: None })
 }
 
-pub(super) fn refuse(n: u64, promised: u64) -> Msg {
-    Msg::Refuse(Refuse { id: op(), ballot: ballot(n), promised: ballot(promised) })
+pub(super) fn refuse(n: u64, promised: u64) -> Message {
+    Message::Refuse(Refuse { id: op(), ballot: ballot(n), promised: ballot(promised) })
 }
 
 /// Returns an old replica's registers of the whole ring, as one page of epoch 2.
@@ -133,16 +133,16 @@ pub(super) fn whole(held: &[(&str, Register)]) -> Rows {
     Rows { epoch: 2, span: CIRCLE, after: None, rows, more: false, floors }
 }
 
-pub(super) fn report(report: Report) -> Msg {
-    Msg::Views(coordinator::Msg::Report(report))
+pub(super) fn report(report: Report) -> Message {
+    Message::Views(coordinator::Msg::Report(report))
 }
 
-fn ask(epoch: u64) -> Msg {
-    Msg::Views(coordinator::Msg::Ask(Ask { epoch }))
+fn ask(epoch: u64) -> Message {
+    Message::Views(coordinator::Msg::Ask(Ask { epoch }))
 }
 
-fn belong(wanted: bool) -> Msg {
-    Msg::Belong(Belong { wanted })
+fn belong(wanted: bool) -> Message {
+    Message::Belong(Belong { wanted })
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn a_node_tells_its_view_to_an_actor_that_asks_and_is_behind() {
     assert_eq!(node.hears(GATEWAY, read(2, "x")), [(GATEWAY, install(&stable(3)))]);
     assert_eq!(node.hears(1, ask(2)), [(1, install(&stable(3)))]);
     assert!(node.ignores(1, ask(3)));
-    assert!(node.ignores(1, Msg::Rows(whole(&[]))), "a late answer asks for nothing");
+    assert!(node.ignores(1, Message::Rows(whole(&[]))), "a late answer asks for nothing");
 }
 
 #[test]
@@ -186,16 +186,16 @@ fn a_node_tells_gateways_whether_it_has_voted_or_copied() {
         let mut node = start(usual(), 0, stable(1), &[("x", register.clone())]);
         let Register { accepted, voted, content, .. } = register;
         let vote = Vote { epoch: 1, id: op(), accepted, voted, value: content.value.clone() };
-        assert_eq!(node.hears(GATEWAY, read(1, "x")), [(GATEWAY, Msg::Vote(vote))]);
+        assert_eq!(node.hears(GATEWAY, read(1, "x")), [(GATEWAY, Message::Vote(vote))]);
         let promise = Promise { id: op(), ballot: ballot(2), accepted, voted, content };
-        assert_eq!(node.hears(GATEWAY, prepare("x", 2)), [(GATEWAY, Msg::Promise(promise))]);
+        assert_eq!(node.hears(GATEWAY, prepare("x", 2)), [(GATEWAY, Message::Promise(promise))]);
     }
 }
 
 #[test]
 fn a_proposal_turns_its_copy_into_a_vote_unless_a_higher_ballot_was_promised() {
     let mut node = start(usual(), 0, stable(1), &[("x", copy(1)), ("y", copy(1))]);
-    let accepted = Msg::Accepted(Accepted { id: op(), ballot: ballot(1) });
+    let accepted = Message::Accepted(Accepted { id: op(), ballot: ballot(1) });
     assert_eq!(node.hears(GATEWAY, accept("x", vote(1))), [(GATEWAY, accepted)]);
     assert_eq!(stored(&node, "x"), Some(vote(1)));
 
@@ -207,7 +207,7 @@ fn a_proposal_turns_its_copy_into_a_vote_unless_a_higher_ballot_was_promised() {
 fn a_proposal_that_comes_again_is_acknowledged_and_takes_back_no_promise() {
     let held = Register { promised: ballot(2), ..vote(1) };
     let mut node = start(usual(), 0, stable(1), &[("x", held.clone())]);
-    let accepted = Msg::Accepted(Accepted { id: op(), ballot: ballot(1) });
+    let accepted = Message::Accepted(Accepted { id: op(), ballot: ballot(1) });
     assert_eq!(node.hears(GATEWAY, accept("x", vote(1))), [(GATEWAY, accepted)]);
     assert_eq!(stored(&node, "x"), Some(held));
 }
@@ -217,7 +217,7 @@ fn a_new_view_begins_a_new_round_of_repairs() {
     let held = three_keys().map(|key| (key, vote_of_size(1, 1 << 20)));
     let mut node = start(usual(), 0, stable(1), &held);
     let next_slice = |node: &mut Lone| match node.fires(Timer::Repair).pop() {
-        Some((_, Msg::Compare(compare))) => compare.slice,
+        Some((_, Message::Compare(compare))) => compare.slice,
         other => panic!("the node does not compare: {other:?}"),
     };
     let first = next_slice(&mut node);
@@ -240,20 +240,20 @@ fn a_newcomer_that_still_fetches_reports_each_change_of_its_orders() {
 /// A node, connected to the only coordinator of its ring.
 struct Pair {
     id: Id,
-    node: RingState<Ours>,
-    council: RingState<Ours>,
+    node: ActorState<Ours>,
+    council: ActorState<Ours>,
 }
 
 fn council_id() -> Id {
     Id::from(COUNCIL)
 }
 
-fn node() -> RingActor<Ours> {
-    RingActor::Node(usual())
+fn node() -> Actor<Ours> {
+    Actor::Node(usual())
 }
 
-fn council() -> RingActor<Ours> {
-    RingActor::Coordinator(Coordinator::new(Vec::new(), Timeouts::default().views))
+fn council() -> Actor<Ours> {
+    Actor::Coordinator(Coordinator::new(Vec::new(), Timeouts::default().views))
 }
 
 fn ring(members: usize) -> Ring {
@@ -276,7 +276,7 @@ impl Pair {
     }
 
     /// Delivers the node's messages to the coordinator.
-    fn pass_on(&mut self, out: &Out<RingActor<Ours>>) {
+    fn pass_on(&mut self, out: &Out<Actor<Ours>>) {
         for command in out.iter() {
             if let Command::Send(dst, msg) = command
                 && *dst == council_id()
@@ -286,7 +286,7 @@ impl Pair {
         }
     }
 
-    fn tell(&mut self, src: Id, msg: Msg) {
+    fn tell(&mut self, src: Id, msg: Message) {
         let mut next = Cow::Borrowed(&self.council);
         council().on_msg(council_id(), &mut next, src, msg, &mut Out::new());
         self.council = next.into_owned();
@@ -294,7 +294,7 @@ impl Pair {
 
     /// Delivers another node's report to the coordinator.
     fn report(&mut self, src: usize, report: Report) {
-        self.tell(Id::from(src), Msg::Views(coordinator::Msg::Report(report)));
+        self.tell(Id::from(src), Message::Views(coordinator::Msg::Report(report)));
     }
 
     /// Tells the node to join or leave, and drops the messages that it sends in response.
@@ -314,7 +314,7 @@ impl Pair {
 
     /// Restarts the node from its saved store.
     fn restart(&mut self) {
-        let RingState::Node(NodeState { store, .. }) = &self.node else {
+        let ActorState::Node(AcceptorState { store, .. }) = &self.node else {
             panic!("it is no node, or does not run");
         };
         let (store, mut out) = (Some(store.clone()), Out::new());
@@ -403,4 +403,14 @@ fn a_newcomer_that_is_to_stay_does_not_take_back_that_it_has_fetched() {
     assert!(!pair.view().is_stable());
     pair.report(4, Report::Stabilized { epoch: 1 });
     assert_eq!(*pair.view(), View::stable(2, ring(5)).decided_by(vec![council_id()]));
+}
+
+#[test]
+fn an_order_to_compare_ends_the_pause_of_a_node_that_repairs() {
+    for repair in [Timeouts::default().repair, None] {
+        let actor = Node::new(16, Timeouts { repair: repair.clone(), ..Timeouts::default() });
+        let mut node = start(actor, 0, stable(1), &[]);
+        node.hears(9, Message::CompareNow);
+        assert_eq!(node.timer(&Timer::Repair), repair.map(|_| Default::default()));
+    }
 }

@@ -1,17 +1,17 @@
 use super::*;
 use crate::busy::may_postpone_in_ring;
 use crate::coordinator::Coordinator;
-use crate::grouping::tests as fixtures;
 use crate::kv::{Op, OpId};
+use crate::ring::gateway::groups::tests as fixtures;
 use crate::ring::group::KeyPrepare;
-use crate::ring::msg::{Fetch, Promise, Rows};
-use crate::ring::{self, Ballot, Content, Copied, Gateway, Nested, Ring, RingActor, Span, View};
+use crate::ring::msg::{Fetch, Rows};
+use crate::ring::{self, Actor, Ballot, Content, Copied, Gateway, Nested, Ring, Span, View};
 use crate::shaping::link::tests::ms;
 use crate::store::MapStore;
 use crate::tests::Solo;
 
 type Disk = MapStore<ring::Key, ring::Row>;
-type State = GroupingState<Disk>;
+type State = ActorState<Disk>;
 
 const FAR: [u64; 4] = [40; 4];
 const OWN: usize = 4;
@@ -24,16 +24,16 @@ fn id() -> OpId {
     OpId { gateway: OWN.into(), incarnation: 1, lane: 0, seq: 1 }
 }
 
-fn invoke(op: Op) -> Msg {
-    Msg::Invoke(Invoke { id: id(), key: "k".into(), op })
+fn invoke(op: Op) -> Message {
+    Message::Invoke(Invoke { id: id(), key: "k".into(), op })
 }
 
 fn ballot(gateway: usize, n: u64) -> Ballot {
     Ballot { epoch: 1, n, gateway: gateway.into(), incarnation: 1 }
 }
 
-fn rivals_prepare(n: u64) -> Msg {
-    Msg::Prepare(Prepare { id: id(), key: "k".into(), ballot: ballot(3, n) })
+fn rivals_prepare(n: u64) -> Message {
+    Message::Prepare(Prepare { id: id(), key: "k".into(), ballot: ballot(3, n) })
 }
 
 /// Returns a gateway that has begun a write.
@@ -41,15 +41,14 @@ fn gateway() -> State {
     let mut store = Disk::default();
     Gateway::init(&mut store, view());
     let actor = Gateway::new(vec![5.into()], 16, ring::Timeouts::default());
-    let mut gateway = Solo::start(RingActor::Gateway(actor), OWN, store);
+    let mut gateway = Solo::start(Actor::Gateway(actor), OWN, store);
     gateway.hears(5, invoke(Op::Delete));
-    gateway.state.into()
+    gateway.state
 }
 
-impl RingShaping {
-    fn passes(&mut self, msg: Msg, round_trip: u64, now: u64) -> bool {
-        let sent =
-            Envelope { src: 0.into(), dst: OWN.into(), msg: Box::new(Packet::Released(msg)) };
+impl RingShaper {
+    fn passes(&mut self, msg: Message, round_trip: u64, now: u64) -> bool {
+        let sent = Envelope { src: 0.into(), dst: OWN.into(), msg: Box::new(msg) };
         self.hold(&gateway(), sent, &[round_trip; 4], ms(now)).is_some()
     }
 
@@ -69,14 +68,14 @@ impl RingShaping {
 
 #[test]
 fn a_write_waits_for_a_distant_rivals_accept_but_not_for_ever() {
-    let mut this = RingShaping::default();
+    let mut this = RingShaper::default();
     assert!(this.passes(rivals_prepare(1), 4, 0) && this.passes(invoke(Op::Delete), 40, 0));
     assert!(this.passes(rivals_prepare(1), 5, 0) && this.passes(invoke(Op::Get), 40, 0));
     assert!(!this.passes(invoke(Op::Delete), 40, 0));
     assert_eq!([4, 5].map(|now| this.releases(now)), [(false, Some(ms(5))), (false, Some(ms(10)))]);
     let (key, content) = ("k".into(), Content::default());
     let accept = Accept { id: id(), key, ballot: ballot(3, 1), content, rider: None };
-    assert!(this.passes(Msg::Accept(accept), 40, 10));
+    assert!(this.passes(Message::Accept(accept), 40, 10));
     assert_eq!(this.releases(10), (true, None));
     assert!(this.passes(rivals_prepare(2), 40, 20) && !this.passes(invoke(Op::Delete), 40, 20));
     this.passes(rivals_prepare(3), 40, 1000);
@@ -85,7 +84,7 @@ fn a_write_waits_for_a_distant_rivals_accept_but_not_for_ever() {
 
 #[test]
 fn resends_and_backoff_follow_the_round_trip() {
-    let (mut this, state) = (RingShaping::default(), gateway());
+    let (mut this, state) = (RingShaper::default(), gateway());
     assert_eq!(this.until(&state, Timer::Resend(0), 80), Some(300));
     assert_eq!(this.until(&state, Timer::Forget, 80), None);
     assert!(!may_postpone_in_ring(Timer::Forget));
@@ -99,38 +98,48 @@ fn resends_and_backoff_follow_the_round_trip() {
 fn a_coordinators_ballot_follows_the_round_trip() {
     let mut store = Nested(Disk::default());
     Coordinator::init(&mut store, view().decided_by(vec![OWN.into(), 3.into()]));
-    let actor = RingActor::Coordinator(Coordinator::new(vec![], Default::default()));
+    let actor = Actor::Coordinator(Coordinator::new(vec![], Default::default()));
     let mut state = Solo::start(actor, OWN, store.0).state;
-    let RingState::Coordinator(it) = &mut state else { panic!("it has a store") };
+    let ActorState::Coordinator(it) = &mut state else { panic!("it has a store") };
     it.accepted = Some((coordinator::Ballot { round: 1, proposer: 3.into() }, view()));
     let drive = Timer::Views(coordinator::Timer::Drive);
-    assert_eq!(RingShaping::default().until(&state.into(), drive, 80), Some(241));
+    assert_eq!(RingShaper::default().until(&state.into(), drive, 80), Some(241));
 }
 
 #[test]
-fn a_promise_waits_a_round_trip_longer_for_a_quorum() {
-    let (mut this, (accepted, voted, content)) = (RingShaping::default(), Default::default());
-    let promise = Promise { id: id(), ballot: ballot(OWN, 1), accepted, voted, content };
-    assert!(!this.passes(Msg::Promise(promise), 40, 0));
-    assert!(this.passes(rivals_prepare(2), 40, 0) && !this.passes(invoke(Op::Delete), 40, 0));
-    assert_eq!([0, 80].map(|now| this.releases(now).1), [Some(ms(5)), Some(ms(240))]);
-    assert_eq!([239, 240].map(|now| this.releases(now)), [(false, Some(ms(240))), (true, None)]);
+fn an_absent_key_waits_longer_for_a_replica_that_is_neither_late_nor_slow() {
+    let mut gateway = fixtures::gateway(7, view(), |it| it);
+    gateway.hears(5, invoke(Op::Delete));
+    let promise = fixtures::promise(0, None, None);
+    let single = Message::Promise(promise.clone().into_promise(Content::default));
+    for replica in [0, 1] {
+        gateway.hears(replica, single.clone());
+    }
+    for slow in [single, fixtures::promises(vec![promise], true)] {
+        let mut this = RingShaper::default();
+        assert_eq!(this.until(&gateway.state, Timer::Resend(0), 1), Some(200));
+        let sent = Envelope { src: 2.into(), dst: OWN.into(), msg: Box::new(slow) };
+        assert!(this.hold(&gateway.state, sent, &[1; 4], ms(1100)).is_some());
+        assert_eq!(this.until(&gateway.state, Timer::Resend(0), 1), None);
+    }
+    let ActorState::Gateway(state) = &mut gateway.state else { panic!("it has a store") };
+    state.late.insert(2.into());
+    assert_eq!(RingShaper::default().until(&gateway.state, Timer::Resend(0), 1), None);
 }
 
 #[test]
 fn a_page_is_not_fetched_again_while_it_is_on_its_way() {
-    let (mut this, span) = (RingShaping::default(), |upto| Span { from: 0, upto });
+    let (mut this, span) = (RingShaper::default(), |upto| Span { from: 0, upto });
     for (epoch, upto) in [(1, 8), (2, 8), (2, 9)] {
         let content = Content { value: Some(vec![0; 4750].into()), ..Content::default() };
         let (accepted, voted, floors) = Default::default();
         let rows = vec![Copied { key: vec![0; 250].into(), accepted, voted, content }];
         let page = Rows { epoch, span: span(upto), after: None, rows, more: true, floors };
-        let sent =
-            Envelope { src: OWN.into(), dst: 0.into(), msg: &Packet::Released(Msg::Rows(page)) };
+        let sent = Envelope { src: OWN.into(), dst: 0.into(), msg: &Message::Rows(page) };
         Shaping::<State, _, _>::on_send(&mut this, sent, ms(0));
     }
     let passed = [(1, 8, 0), (2, 7, 0), (2, 8, 139), (2, 8, 140)].map(|(epoch, upto, now)| {
-        this.passes(Msg::Fetch(Fetch { epoch, span: span(upto), after: None }), 40, now)
+        this.passes(Message::Fetch(Fetch { epoch, span: span(upto), after: None }), 40, now)
     });
     assert_eq!(passed, [true, true, false, true]);
 }
@@ -141,56 +150,16 @@ fn a_write_leaves_its_group_to_wait_for_a_distant_rival() {
     let (key, content) = ("x".into(), Content::default());
     let accept = Accept { id: id(), key, ballot: ballot(3, 1), content, rider: None };
     for (round_trip, left) in [(4, 2), (5, 1)] {
-        let mut this = RingShaping::default();
-        let mut keys_passed = |msg: Packet<Msg>, round_trip, now| {
+        let mut this = RingShaper::default();
+        let mut keys_passed = |msg: Message, round_trip, now| {
             let sent = Envelope { src: 0.into(), dst: OWN.into(), msg: Box::new(msg) };
             let passed = this.hold(&gateway(), sent, &[round_trip; 4], ms(now));
-            passed.unwrap().singles(|_| Content::default()).len()
+            passed.unwrap().singles_with(|_| Content::default()).len()
         };
         let prepares = vec![KeyPrepare { prepare: prepare.clone(), known: None }];
-        keys_passed(Packet::Extension(Extension::PrepareKeys(prepares)), round_trip, 0);
+        keys_passed(Message::PrepareKeys(prepares), round_trip, 0);
         assert_eq!(keys_passed(fixtures::invokes(), 40, 0), left);
-        keys_passed(Packet::Extension(Extension::AcceptKeys(vec![accept.clone()])), round_trip, 5);
+        keys_passed(Message::AcceptKeys(vec![accept.clone()]), round_trip, 5);
         assert_eq!(this.releases(5), (left == 1, None));
-    }
-}
-
-#[test]
-fn the_promises_of_absent_keys_wait_for_each_other_and_stay_in_groups() {
-    let (mut this, mut gateway) = (RingShaping::default(), fixtures::writing(0, view()).0);
-    let answer = |keys: &[(usize, u64)]| {
-        let promise = |&(key, version)| {
-            fixtures::promise(key, None, Some(Content { version, ..Content::default() }))
-        };
-        fixtures::promises(keys.iter().map(promise).collect(), false)
-    };
-    let answers = [[(0, 1), (1, 1)], [(0, 5), (1, 2)], [(0, 3), (1, 4)]];
-    for (src, keys) in answers.iter().enumerate() {
-        let sent = Envelope { src: src.into(), dst: OWN.into(), msg: Box::new(answer(keys)) };
-        let passed = *this.hold(&gateway.state, sent, &FAR, ms(0)).unwrap();
-        assert_eq!(passed, answer(if src == 0 { keys } else { &[] }));
-        gateway.hears(src, passed);
-    }
-    let mut next = || {
-        assert_eq!(Shaping::<State, _, _>::due(&this), Some(Duration::ZERO));
-        this.release(&|_| None::<&State>, &FAR, ms(0))
-            .map(|it| (usize::from(it.src), *it.msg))
-            .unwrap()
-    };
-    assert_eq!(next(), (1, answer(&[(0, 5)])));
-    assert_eq!(next(), (2, answer(&[(0, 3), (1, 4)])));
-    assert_eq!(next(), (1, answer(&[(1, 2)])));
-    assert_eq!(this.releases(0), (false, None));
-}
-
-#[test]
-fn the_promises_of_a_key_that_exists_do_not_wait() {
-    let (mut this, mut gateway) = (RingShaping::default(), fixtures::writing(7, view()).0);
-    let promise = fixtures::promise(0, Some(0), Some(fixtures::content(1)));
-    let answer = fixtures::promises(vec![promise], false);
-    for src in [0, 1] {
-        let sent = Envelope { src: src.into(), dst: OWN.into(), msg: Box::new(answer.clone()) };
-        assert_eq!(this.hold(&gateway.state, sent, &FAR, ms(0)).as_deref(), Some(&answer));
-        gateway.hears(src, answer.clone());
     }
 }

@@ -4,11 +4,10 @@
 
 use super::Disk;
 use crate::components::steps;
-use chainring_model::busy::Policy;
 use chainring_model::chain::msg::{Invoke, Request};
 use chainring_model::chain::{ChainActor, ChainState, Gateway, Msg, Nested, Reads, Replica};
 use chainring_model::chain::{Report, Timeouts, Timer, View};
-use chainring_model::coordinator::{self, Ballot, Coordinator, Proposal, msg::Heartbeat};
+use chainring_model::coordinator::{self, Ballot, Coordinator, Proposal};
 use chainring_model::kv::{Op, OpId};
 use chainring_model::{Without, ring, shipped::ChainActors};
 use stateright::actor::Id;
@@ -36,8 +35,6 @@ pub(super) struct Case {
     /// The replicas whose busy messages postpone the timer, and those whose backlog does.
     pub busy: &'static [usize],
     pub backlog: &'static [usize],
-    /// The member whose heartbeats the actor must not get.
-    unheard: Option<usize>,
 }
 
 pub(super) enum Owner {
@@ -62,18 +59,7 @@ pub(super) enum Wait {
 
 impl Case {
     fn new(name: &'static str, owner: Owner, own: usize, busy: &'static [usize]) -> Self {
-        Case { name, owner, own, length: 6, wait: Wait::Plain, busy, backlog: &[], unheard: None }
-    }
-
-    /// Returns whether the actor gets the messages of `member` that it should, and no others.
-    pub fn drops_rightly(&self, policy: &Policy, member: usize) -> bool {
-        let Owner::Chain(state, _) = &self.owner else { return true };
-        let heartbeat = Heartbeat { epoch: 1, boot: 1, n: 1 };
-        let drops = |msg| policy.ignores(state, member.into(), &Msg::Views(msg));
-        let is_member = VIEW[..3].contains(&member);
-        let drops_heartbeat = drops(coordinator::Msg::Heartbeat(heartbeat));
-        (!is_member || drops_heartbeat == (self.unheard == Some(member)))
-            && !drops(coordinator::Msg::Report(Report::Join))
+        Case { name, owner, own, length: 6, wait: Wait::Plain, busy, backlog: &[] }
     }
 }
 
@@ -159,10 +145,7 @@ fn of_coordinators() -> Vec<Case> {
         drive("ballot after a vote", 3, (&[2], Change::Voted, None), &[]),
         drive("ballot of one of three", 3, (&[], Change::Proposed, silent()), &[]),
         drive("sole ballot for a suspect", 1, (&[2], Change::Proposed, Some(Report::Join)), &[]),
-        Case {
-            unheard: Some(2),
-            ..drive("sole ballot for a cut link", 1, (&[], Change::Proposed, silent()), &[])
-        },
+        drive("sole ballot for a cut link", 1, (&[], Change::Proposed, silent()), &[]),
     ]
 }
 

@@ -35,6 +35,8 @@ pub(super) fn system() -> components::System {
             ("long steps hide a hung disk", Rule::DiskBound, REMOVED),
             ("long steps hide a cut link", Rule::PeerHeard, REMOVED),
             ("a sole coordinator renews a cut member", Rule::ReportedIsIgnored, REMOVED),
+            // 0.1.10 had this mutant under a second name.
+            ("a cut member's heartbeats are answered", Rule::ReportedIsIgnored, REMOVED),
             ("a deaf member sends heartbeats", Rule::DeafIsSilent, REMOVED),
         ],
     )

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 const WAITS: &str = "a timer waits for the work that delays its answer";
 const FIRES: &str = "a timer waits for nothing else, and not for ever";
-const HEARTBEATS: &str = "only a sole coordinator drops heartbeats, of a reported member";
 
 /// The setting `busy`, in ticks. All other times are in ticks too.
 const BOUND: u32 = 22;
@@ -37,7 +36,6 @@ pub(super) fn system() -> System {
         &[
             ("a pause counts as a member's silence", Rule::OwnStall, WAITS),
             ("echoes postpone a timer for ever", Rule::ReceiverBound, FIRES),
-            ("a cut member's heartbeats are answered", Rule::ReportedIsIgnored, HEARTBEATS),
         ],
     )
 }
@@ -217,10 +215,6 @@ impl Model for Timers {
         vec![
             always(WAITS, |_, it| it.broken != Some(WAITS)),
             always(FIRES, |_, it| it.broken != Some(FIRES)),
-            always(HEARTBEATS, |model, it| {
-                let case = &model.cases[it.case.0];
-                it.now > 0 || case.drops_rightly(&model.policy(case), it.senders[0])
-            }),
             sometimes("an operation waits for 20 steps", |_, it| {
                 it.has_fired && it.now > 20 * BOUND
             }),

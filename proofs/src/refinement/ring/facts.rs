@@ -3,7 +3,7 @@
 use crate::refinement::coordinators::is_majority;
 use crate::refinement::{Ranks, Steps, Verdict};
 use chainring_model::kv::{self, Value};
-use chainring_model::ring::{Ballot, Content, Msg, View, msg};
+use chainring_model::ring::{Ballot, Content, Message, View, msg};
 use chainring_spec::logic::Scope;
 use chainring_spec::ring::{self as spec, Epoch, Group, Node, Op, Set, Size, State};
 use stateright::actor::Id;
@@ -42,28 +42,28 @@ pub struct Evidence<'a> {
 impl<'a> Evidence<'a> {
     /// Adds a message about one key. `rider` is the ballot that was piggybacked on the proposal
     /// which an `Accepted` answers.
-    pub fn message(&mut self, src: Id, msg: &'a Msg, rider: Option<Ballot>) {
+    pub fn message(&mut self, src: Id, msg: &'a Message, rider: Option<Ballot>) {
         match msg {
-            Msg::Read(_) | Msg::Prepare(_) => self.facts.push(Fact::Request),
-            Msg::Vote(it) => {
+            Message::Read(_) | Message::Prepare(_) => self.facts.push(Fact::Request),
+            Message::Vote(it) => {
                 self.reply(it.voted, it.epoch, src, it.accepted);
                 self.values.push((it.accepted, &it.value));
             }
-            Msg::Promise(it) => {
+            Message::Promise(it) => {
                 self.promise(it.ballot, src, it.accepted);
                 self.reply(it.voted, it.ballot.epoch, src, it.accepted);
                 self.content(it.accepted, &it.content);
             }
-            Msg::Accept(it) => {
+            Message::Accept(it) => {
                 self.facts.extend([Fact::Proposed(it.ballot), Fact::Request]);
                 self.content(it.ballot, &it.content);
             }
-            Msg::Accepted(it) => self.accepted(src, it.ballot, rider),
-            Msg::Sweep(it) => {
+            Message::Accepted(it) => self.accepted(src, it.ballot, rider),
+            Message::Sweep(it) => {
                 self.facts.push(Fact::Rows(it.epoch, src, it.ballot));
                 self.content(it.ballot, &it.content);
             }
-            Msg::Held(it) => self.facts.push(Fact::Held(it.epoch, src, it.ballot)),
+            Message::Held(it) => self.facts.push(Fact::Held(it.epoch, src, it.ballot)),
             _ => {}
         }
     }
@@ -247,14 +247,14 @@ impl Abstract {
 }
 
 /// Returns the key of a message that names one.
-pub fn key_of(msg: &Msg) -> Option<&kv::Key> {
+pub fn key_of(msg: &Message) -> Option<&kv::Key> {
     match msg {
-        Msg::Invoke(msg::Invoke { key, .. })
-        | Msg::Read(msg::Read { key, .. })
-        | Msg::Prepare(msg::Prepare { key, .. })
-        | Msg::Accept(msg::Accept { key, .. })
-        | Msg::Sweep(msg::Sweep { key, .. })
-        | Msg::Held(msg::Held { key, .. }) => Some(key),
+        Message::Invoke(msg::Invoke { key, .. })
+        | Message::Read(msg::Read { key, .. })
+        | Message::Prepare(msg::Prepare { key, .. })
+        | Message::Accept(msg::Accept { key, .. })
+        | Message::Sweep(msg::Sweep { key, .. })
+        | Message::Held(msg::Held { key, .. }) => Some(key),
         _ => None,
     }
 }

@@ -18,7 +18,7 @@ use chainring_model::ring::PiggybackedPrepare::{self, Named, Promised};
 use chainring_model::ring::msg::Accept;
 use chainring_model::ring::place::position;
 use chainring_model::ring::{
-    Ballot, Content, GatewayState, Key, Msg, Pending, Phase, RequestSlot, Row, Timer, View,
+    Ballot, Content, Key, Message, Pending, Phase, ProposerState, RequestSlot, Row, Timer, View,
 };
 use chainring_spec::logic::Logic;
 use chainring_spec::ring as spec;
@@ -45,8 +45,8 @@ pub struct Gateway<'a> {
 }
 
 impl<'a> Gateway<'a> {
-    pub fn of<S>(state: &'a GatewayState<S>) -> Self {
-        let GatewayState { view, incarnation, n, lanes, kept, .. } = state;
+    pub fn of<S>(state: &'a ProposerState<S>) -> Self {
+        let ProposerState { view, incarnation, n, lanes, kept, .. } = state;
         Gateway { view, incarnation: *incarnation, n: *n, lanes, kept }
     }
 
@@ -198,7 +198,7 @@ impl GatewayCall<'_> {
         let slots = [before, after].map(|it| it.lanes.get(&id.lane));
         steps.need(NEW_ID, slots[0].map(|it| it.seq) <= slots[1].map(|it| it.seq))?;
         let invoke = match received {
-            Some((_, Msg::Invoke(it))) if slots[0] != slots[1] || !sent.is_empty() => Some(it),
+            Some((_, Message::Invoke(it))) if slots[0] != slots[1] || !sent.is_empty() => Some(it),
             _ => None,
         };
         let pending = || before.pending(id).map(|pending| Operation::remembered(id, pending));
@@ -206,14 +206,14 @@ impl GatewayCall<'_> {
             let is_idle = sent.is_empty() && after.pending(id).is_none();
             return steps.need("only an operation in flight takes steps", is_idle);
         };
-        let is_of_key = |msg: &&Msg| key_of(msg).is_none_or(|key| key == op.key);
+        let is_of_key = |msg: &&Message| key_of(msg).is_none_or(|key| key == op.key);
         steps.need("an operation has one key", sent.iter().all(is_of_key))?;
         let (old, new) = (before.attempt(id, op.key), after.attempt(id, op.key));
         self.check_ballots(&old, &new, steps)?;
         let (mut known, mut claimed) = (old.evidence(), new.evidence());
         known.content(Ballot::default(), &MISSING);
         if let Some((src, msg)) = received {
-            let answers = |of| matches!(msg, Msg::Accepted(it) if it.ballot == of);
+            let answers = |of| matches!(msg, Message::Accepted(it) if it.ballot == of);
             let answered = old.proposal().filter(|it| answers(it.ballot));
             known.message(src, msg, answered.and_then(|it| it.rider));
         }
@@ -244,11 +244,11 @@ impl GatewayCall<'_> {
         let mut may_end = after.pending(id).is_none();
         for msg in sent {
             match msg {
-                Msg::Accept(Accept { ballot, content, rider, .. }) => {
+                Message::Accept(Accept { ballot, content, rider, .. }) => {
                     let proposal = new.proposal().map(|it| (it.ballot, it.content, it.rider));
                     steps.need(USED_ONCE, proposal == Some((*ballot, content, *rider)))?;
                 }
-                Msg::Return(end) => {
+                Message::Return(end) => {
                     steps.need("an operation ends once", std::mem::take(&mut may_end))?;
                     self.check_outcome(&mut it, &mut op, &known, &end.outcome, steps)?;
                 }
@@ -288,7 +288,7 @@ impl GatewayCall<'_> {
         match (outcome, received, io.timer) {
             (Outcome::Unknown, ..) => return Ok(()),
             (Outcome::Refused(Refusal::Unavailable), _, Some(Timer::Deadline(_)))
-            | (Outcome::Refused(Refusal::TooLarge), Some(Msg::Invoke(_)), _) => {
+            | (Outcome::Refused(Refusal::TooLarge), Some(Message::Invoke(_)), _) => {
                 return op.check_unproposed(steps);
             }
             _ => {}
@@ -296,15 +296,15 @@ impl GatewayCall<'_> {
         let old = self.before.attempt(op.id, op.key).proposal();
         let ballot = match (old, received.filter(|msg| msg.operation() == Some(op.id))) {
             (Some(proposal), _) => proposal.ballot,
-            (_, Some(Msg::Vote(vote))) => vote.accepted,
-            (_, Some(Msg::Promise(promise))) => promise.accepted,
+            (_, Some(Message::Vote(vote))) => vote.accepted,
+            (_, Some(Message::Promise(promise))) => promise.accepted,
             _ => zero,
         };
         let (epoch, result, voters) = voters(it, ballot);
         steps.take("finish", it.state.finish(OWN, epoch, result, voters))?;
         let expected = match (old, received) {
             (Some(proposal), _) => proposal.outcome.clone(),
-            (_, Some(Msg::Vote(vote))) => op.read(io, vote.value.as_ref(), steps)?,
+            (_, Some(Message::Vote(vote))) => op.read(io, vote.value.as_ref(), steps)?,
             _ => op.build(io, parent(it, ballot, known, steps)?, None, steps)?,
         };
         steps.same("the outcome", &expected, outcome)

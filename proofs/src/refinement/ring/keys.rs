@@ -8,7 +8,7 @@ use super::replica::{At, Replica};
 use super::{Exchange, views};
 use chainring_model::kv;
 use chainring_model::ring::place::position;
-use chainring_model::ring::{Ballot, Copied, Key, Msg, Timer, msg};
+use chainring_model::ring::{Ballot, Copied, Key, Message, Timer, msg};
 use stateright::actor::Id;
 use std::collections::BTreeMap;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
@@ -27,15 +27,15 @@ pub fn concerned<'a>(io: &Exchange<'a>, before: &Replica, after: &Replica) -> Co
     let received = io.received.map(|(src, msg)| (0, src, msg));
     let messages = || received.into_iter().chain(io.sent.iter().map(|msg| (1, io.id, *msg)));
     let asked = io.received.and_then(|(_, msg)| key_of(msg));
-    let rider = if let Some((_, Msg::Accept(it))) = io.received { it.rider } else { None };
+    let rider = if let Some((_, Message::Accept(it))) = io.received { it.rider } else { None };
     let mut all = Concerned::new();
     for at in unnamed(io, before, after) {
         all.entry(at).or_default();
     }
     for (side, src, msg) in messages() {
         match msg {
-            Msg::Copies(it) => copied(&mut all, side, it.epoch, src, &it.rows),
-            Msg::Rows(it) => {
+            Message::Copies(it) => copied(&mut all, side, it.epoch, src, &it.rows),
+            Message::Rows(it) => {
                 copied(&mut all, side, it.epoch, src, &it.rows);
                 lacking(&mut all, side, src, it, after);
             }

@@ -8,7 +8,7 @@ use super::facts::{Abstract, Evidence, Fact, OWN};
 use super::replica::{At, Fields, Replica};
 use super::{Exchange, LISTING, exemption, keys, views};
 use crate::refinement::{Steps, Verdict};
-use chainring_model::ring::{Ballot, Content, Msg, Register};
+use chainring_model::ring::{Ballot, Content, Message, Register};
 use chainring_spec::ring::{self as spec, Node};
 
 pub fn map(io: &Exchange, before: &Replica, after: &Replica, steps: &mut Steps) -> Verdict {
@@ -26,10 +26,10 @@ pub fn map(io: &Exchange, before: &Replica, after: &Replica, steps: &mut Steps) 
     for msg in &io.sent {
         let answers = msg.operation().is_none_or(|id| Some(id) == asked);
         steps.need("an answer names the operation that asked", answers)?;
-        if let Msg::Rows(page) = msg {
+        if let Message::Rows(page) = msg {
             steps.same("the floors of a page", after.floors, page.floors)?;
         }
-        if matches!(msg, Msg::Scanned(page) if !page.rows.is_empty()) {
+        if matches!(msg, Message::Scanned(page) if !page.rows.is_empty()) {
             steps.exempt(&LISTING)?;
         }
     }
@@ -160,7 +160,7 @@ impl NodeCall<'_> {
         // Only `finish_fetch` ends a fetch within an epoch.
         state.stabilized[(epoch, node)] = state.must_fetch(epoch, node) && old.sources.is_none();
         // The gateway has sent the `Accept` only if its ballot `is_requested`.
-        if let Some((_, Msg::Accept(accept))) = self.io.received
+        if let Some((_, Message::Accept(accept))) = self.io.received
             && let Some(ballot) = ballots.find::<spec::Ballot>(&accept.ballot)
         {
             state.op_of[ballot] = OWN;
@@ -189,7 +189,7 @@ impl NodeCall<'_> {
                 let keeps = !is_missing && !state.includes[(state.old[epoch], node)];
                 steps.take("install", state.install(node, epoch, keeps))?;
             }
-            (Some((_, Msg::Rows(page))), Some(Fact::Rows(_, from, ballot)))
+            (Some((_, Message::Rows(page))), Some(Fact::Rows(_, from, ballot)))
                 if before.transfer(at.0) != after.transfer(at.0) =>
             {
                 let (from, ballot) = (nodes.of(from), ballots.of(ballot));

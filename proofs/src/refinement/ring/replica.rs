@@ -7,7 +7,7 @@
 use super::facts::Fact;
 use chainring_model::kv;
 use chainring_model::ring::Memory;
-use chainring_model::ring::{Ballot, Floors, Key, NodeState, Register, Row, Transfer, View};
+use chainring_model::ring::{AcceptorState, Ballot, Floors, Key, Register, Row, Transfer, View};
 use chainring_model::store::Store;
 use stateright::actor::Id;
 use std::borrow::Cow;
@@ -73,7 +73,7 @@ pub struct Fields {
 }
 
 impl<'a> Replica<'a> {
-    pub fn of<S: Store<Key, Row>>(state: &'a NodeState<S>) -> Self {
+    pub fn of<S: Store<Key, Row>>(state: &'a AcceptorState<S>) -> Self {
         Replica {
             store: &state.store,
             view: Cow::Borrowed(&state.view),
@@ -81,13 +81,8 @@ impl<'a> Replica<'a> {
             transfers: Cow::Borrowed(&state.transfers),
             unswept: state.unswept.as_ref(),
             sweeping: Some(&state.sweeping),
-            memory: None,
+            memory: Some(&state.memory),
         }
-    }
-
-    /// Adds the promises that the node keeps in memory.
-    pub fn with(self, memory: &'a Memory) -> Self {
-        Replica { memory: Some(memory), ..self }
     }
 
     pub fn ceiling(&self) -> Option<Ballot> {

@@ -5,7 +5,7 @@ use super::facts::{Abstract, Fact};
 use super::{Exchange, exemption};
 use crate::refinement::{Steps, Verdict};
 use chainring_model::coordinator;
-use chainring_model::ring::{Msg, OracleState, Report, View};
+use chainring_model::ring::{Message, OracleState, Report, View};
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,9 +38,9 @@ pub fn positions(views: [&View; 2]) -> BTreeSet<u64> {
 }
 
 /// Returns the epoch of a report that a node has finished fetching.
-pub fn stabilized(msg: &Msg) -> Option<u64> {
+pub fn stabilized(msg: &Message) -> Option<u64> {
     match msg {
-        Msg::Views(coordinator::Msg::Report(Report::Stabilized { epoch })) => Some(*epoch),
+        Message::Views(coordinator::Msg::Report(Report::Stabilized { epoch })) => Some(*epoch),
         _ => None,
     }
 }

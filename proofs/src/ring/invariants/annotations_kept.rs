@@ -4,9 +4,9 @@
 use super::contents;
 use crate::claim::ANNOTATIONS_KEPT;
 use crate::ring::machine::{ANNOTATED_KEY, DEADLINE, stored};
-use crate::ring::world::SystemAccess;
+use crate::ring::world::Access;
 use crate::ring::world::access::AnyModel;
-use chainring_model::ring::{Listed, Msg};
+use chainring_model::ring::{Listed, Message};
 use stateright::Property;
 
 /// Checks that each stored or proposed value has the annotations with which it was written, that
@@ -16,9 +16,9 @@ pub fn annotations_kept<W: AnyModel>() -> Property<W> {
 }
 
 /// Evaluates [`annotations_kept`] on any system.
-pub fn are_annotations_kept(system: &impl SystemAccess) -> bool {
+pub fn are_annotations_kept(system: &impl Access) -> bool {
     let are_listed = system.messages().all(|envelope| {
-        let Msg::Scanned(page) = envelope.msg else { return true };
+        let Message::Scanned(page) = envelope.msg else { return true };
         let is_annotated = |row: &&Listed| *row.key == *ANNOTATED_KEY.as_bytes() && row.is_live;
         let deadlines = page.rows.iter().filter(is_annotated).map(Listed::deadline);
         matches!(deadlines.collect::<Vec<_>>()[..], [] | [None, Some(DEADLINE)])

@@ -2,7 +2,7 @@
 
 use super::{content_verdicts, contents};
 use crate::claim::Claim;
-use crate::ring::world::SystemAccess;
+use crate::ring::world::Access;
 use crate::ring::world::access::AnyModel;
 use stateright::Property;
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ pub fn at_most_once<W: AnyModel, const RECENT: usize>() -> Property<W> {
 }
 
 /// Returns whether each register's recent operations are distinct.
-pub fn is_at_most_once(system: &impl SystemAccess) -> bool {
+pub fn is_at_most_once(system: &impl Access) -> bool {
     contents(system, &system.nodes(), |_, _, content| {
         let mut seen = BTreeSet::new();
         content.recent.iter().all(|(id, _)| seen.insert(id))

@@ -5,8 +5,8 @@ use crate::checker::intern::Interned;
 use crate::checker::memo::Memo;
 use crate::claim::Claim;
 use crate::ring::world::access::{AnyActor, AnyModel};
-use crate::ring::world::{ProofStore, StoredNode, SystemAccess, decided};
-use chainring_model::ring::RingState;
+use crate::ring::world::{Access, ProofStore, StoredNode, decided};
+use chainring_model::ring::ActorState;
 use stateright::Property;
 use stateright::actor::Id;
 use std::rc::Rc;
@@ -34,7 +34,7 @@ static IS_SAVED: Memo<(Id, usize, Option<Interned<ProofStore>>), bool> = Memo::n
 
 /// Returns whether each running actor's store equals the version that it saved, and the fields it
 /// caches in memory match the store. Skips actors that are partway through a step.
-pub fn is_durable(system: &impl SystemAccess, is_mid_step: impl Fn(Id) -> bool) -> bool {
+pub fn is_durable(system: &impl Access, is_mid_step: impl Fn(Id) -> bool) -> bool {
     let nodes = system.nodes();
     let actors = system.states().zip(system.stores()).enumerate();
     let mut whole = actors.filter(|(id, _)| !is_mid_step(Id::from(*id)));
@@ -46,24 +46,25 @@ pub fn is_durable(system: &impl SystemAccess, is_mid_step: impl Fn(Id) -> bool) 
 
 /// Returns whether one actor's memory matches `saved`. For a node, `held` is that store decoded.
 fn is_saved(
-    actor: &RingState<ProofStore>,
+    actor: &ActorState<ProofStore>,
     saved: Option<&ProofStore>,
     held: Option<&StoredNode>,
 ) -> bool {
     match actor {
-        RingState::Stopped | RingState::Script(_) | RingState::Oracle(_) => true,
-        RingState::Member(member) => saved == Some(&member.store.0),
-        RingState::Gateway(gateway) => saved == Some(&gateway.store),
-        RingState::Coordinator(coordinator) => {
+        ActorState::Stopped | ActorState::Script(_) | ActorState::Oracle(_) => true,
+        ActorState::Member(member) => saved == Some(&member.store.0),
+        ActorState::Gateway(gateway) => saved == Some(&gateway.store),
+        ActorState::Coordinator(coordinator) => {
             saved.is_some_and(|saved| *saved == coordinator.store.0)
                 && saved.and_then(decided) == Some(&coordinator.decided)
         }
-        RingState::Node(node) => {
+        ActorState::Node(node) => {
             let Some(held) = held else { return false };
             saved == Some(&node.store)
                 && held.view == node.view
                 && held.floors == node.floors
                 && held.fetching != node.transfers.is_empty()
         }
+        _ => false, // a new role has to say what it saves
     }
 }

@@ -1,8 +1,9 @@
 //! Deadlock freedom: the system never gets stuck while a client still has work to do.
 
 use crate::claim::Claim;
+use crate::ring::actor::NodeActor;
+use crate::ring::world::Access;
 use crate::ring::world::access::{AnyActor, AnyModel, finished, pending};
-use crate::ring::world::{ProofActor, SystemAccess};
 use stateright::Property;
 
 /// Checks that in each state without successors every client has finished, or an operation has run
@@ -16,10 +17,10 @@ pub fn finish<W: AnyModel>() -> Property<W> {
 }
 
 /// Returns whether some operation has run out of attempts.
-fn gave_up(actors: &[impl AnyActor], system: &impl SystemAccess) -> bool {
+fn gave_up(actors: &[impl AnyActor], system: &impl Access) -> bool {
     let mut pending = pending(system);
-    pending.any(|(id, pending)| match actors[usize::from(id.gateway)].role() {
-        ProofActor::Gateway(gateway) => gateway.is_given_up(pending),
+    pending.any(|(id, pending)| match &*actors[usize::from(id.gateway)].role() {
+        NodeActor::Gateway(gateway) => gateway.is_given_up(pending),
         _ => false,
     })
 }

@@ -3,7 +3,7 @@
 
 use super::{content_verdicts, newest_view, quorums};
 use crate::claim::Claim;
-use crate::ring::world::SystemAccess;
+use crate::ring::world::Access;
 use crate::ring::world::access::AnyModel;
 use stateright::Property;
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ pub fn held<W: AnyModel, const RECENT: usize>() -> Property<W> {
 /// Returns whether, for every quorum of the newest stable view, the register with the highest
 /// ballot lists each acknowledged write among its recent operations, unless the record may have
 /// been evicted or purged.
-pub fn is_held(system: &impl SystemAccess, recent: usize) -> bool {
+pub fn is_held(system: &impl Access, recent: usize) -> bool {
     let nodes = system.nodes();
     let Some(view) = newest_view(&nodes) else { return true };
     if !view.is_stable() || system.history().acknowledged().is_empty() {

@@ -3,11 +3,11 @@
 
 use super::{contents, newest_view};
 use crate::claim::LISTED_IS_CHOSEN;
-use crate::ring::world::SystemAccess;
+use crate::ring::world::Access;
 use crate::ring::world::access::{AnyActor, AnyModel};
 use chainring_model::ring::msg::Scan;
 use chainring_model::ring::place::position;
-use chainring_model::ring::{Listed, Msg};
+use chainring_model::ring::{Listed, Message};
 use stateright::Property;
 use stateright::actor::{Command, Id, Out};
 use std::borrow::Cow;
@@ -29,7 +29,7 @@ pub fn listed_is_chosen<W: AnyModel>() -> Property<W> {
 /// saves, which would not reply yet.
 pub fn is_listed_chosen<'a, A: AnyActor>(
     actors: &[A],
-    system: &impl SystemAccess,
+    system: &impl Access,
     state_of: impl Fn(Id) -> Option<&'a A::State>,
 ) -> bool {
     are_pages_chosen(system, &|id, scan| {
@@ -38,7 +38,7 @@ pub fn is_listed_chosen<'a, A: AnyActor>(
         actors[usize::from(id)].on_msg(id, state, id, A::wrap(scan), &mut out);
         out.iter().find_map(|command| match command {
             Command::Send(_, msg) => {
-                A::single(msg).filter(|it| matches!(it, Msg::Scanned(_))).cloned()
+                Some(A::message(msg)).filter(|it| matches!(it, Message::Scanned(_))).cloned()
             }
             _ => None,
         })
@@ -46,13 +46,14 @@ pub fn is_listed_chosen<'a, A: AnyActor>(
 }
 
 /// Evaluates [`listed_is_chosen`], given a function that has a node answer a `Scan`.
-fn are_pages_chosen(system: &impl SystemAccess, answer: &dyn Fn(Id, Msg) -> Option<Msg>) -> bool {
+fn are_pages_chosen(system: &impl Access, answer: &dyn Fn(Id, Message) -> Option<Message>) -> bool {
     let nodes = system.nodes();
     let Some(view) = newest_view(&nodes) else { return true };
     let mut listed: Vec<(Id, Listed)> = Vec::new();
     for id in nodes.iter().map(|node| node.id) {
-        let scan = Msg::Scan(Scan { epoch: view.epoch, ticket: 0, after: None, limit: u32::MAX });
-        if let Some(Msg::Scanned(page)) = answer(id, scan) {
+        let scan =
+            Message::Scan(Scan { epoch: view.epoch, ticket: 0, after: None, limit: u32::MAX });
+        if let Some(Message::Scanned(page)) = answer(id, scan) {
             let registers = page.rows.into_iter().filter(|row| row.deadline().is_none());
             listed.extend(registers.map(|row| (id, row)));
         }

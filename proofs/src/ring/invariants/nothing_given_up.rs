@@ -3,7 +3,7 @@
 
 use crate::claim::Claim;
 use crate::ring::world::access::AnyModel;
-use crate::ring::world::{SystemAccess, decided};
+use crate::ring::world::{Access, decided};
 use stateright::Property;
 
 /// Checks that no saved view force-removes a node, in models where only a minority of coordinators

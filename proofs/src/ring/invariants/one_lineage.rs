@@ -3,7 +3,7 @@
 
 use super::{content_verdicts, contents, newest_view};
 use crate::claim::Claim;
-use crate::ring::world::SystemAccess;
+use crate::ring::world::Access;
 use crate::ring::world::access::AnyModel;
 use chainring_model::ring::Ballot;
 use chainring_model::ring::place::position;
@@ -18,7 +18,7 @@ pub fn one_lineage<W: AnyModel, const RECENT: usize>() -> Property<W> {
 
 /// Returns whether each register value that a quorum has voted for is equal to, or an ancestor of,
 /// every value with a higher ballot.
-pub fn is_one_lineage(system: &impl SystemAccess, recent: usize) -> bool {
+pub fn is_one_lineage(system: &impl Access, recent: usize) -> bool {
     let nodes = system.nodes();
     let Some(view) = newest_view(&nodes) else { return true };
     let keys: BTreeSet<_> = nodes.iter().flat_map(|node| node.registers.keys()).collect();

@@ -3,7 +3,7 @@
 
 use super::{content_verdicts, contents};
 use crate::claim::Claim;
-use crate::ring::world::SystemAccess;
+use crate::ring::world::Access;
 use crate::ring::world::access::AnyModel;
 use stateright::Property;
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ pub fn one_value_per_ballot<W: AnyModel, const RECENT: usize>() -> Property<W> {
 }
 
 /// Returns whether each ballot of a key has only one register value.
-pub fn is_one_value_per_ballot(system: &impl SystemAccess) -> bool {
+pub fn is_one_value_per_ballot(system: &impl Access) -> bool {
     let mut known = BTreeMap::new();
     contents(system, &system.nodes(), |key, ballot, content| {
         let first = known.entry((key.clone(), ballot)).or_insert_with(|| content.clone());

@@ -3,10 +3,10 @@
 
 use crate::claim::Claim;
 use crate::history::is_one_an_epoch;
-use crate::ring::world::SystemAccess;
+use crate::ring::world::Access;
 use crate::ring::world::access::AnyModel;
 use chainring_model::coordinator;
-use chainring_model::ring::{Msg, RingState};
+use chainring_model::ring::{ActorState, Message};
 use stateright::Property;
 
 /// Checks that each epoch has only one view that is decided, announced or installed.
@@ -15,10 +15,10 @@ pub fn one_view<W: AnyModel>() -> Property<W> {
 }
 
 /// Returns whether all decided, installed and in-flight views of each epoch are equal.
-pub fn is_one_view(system: &impl SystemAccess) -> bool {
-    let views = system.states().filter_map(RingState::view);
+pub fn is_one_view(system: &impl Access) -> bool {
+    let views = system.states().filter_map(ActorState::view);
     let told = system.messages().filter_map(|envelope| match envelope.msg {
-        Msg::Views(coordinator::Msg::Install(coordinator::msg::Install { view })) => Some(view),
+        Message::Views(coordinator::Msg::Install(coordinator::msg::Install { view })) => Some(view),
         _ => None,
     });
     system.history().decisions().are_unique() && is_one_an_epoch(views.chain(told))

@@ -1,9 +1,8 @@
 //! A promise may leave before a sync only if no crash can make it false.
 
-use crate::ring::world::SystemAccess;
-use crate::ring::world::access::{AnyActor, AnyModel};
-use chainring_model::extension::Extension;
-use chainring_model::ring::{Memory, RingState};
+use crate::ring::world::Access;
+use crate::ring::world::access::AnyModel;
+use chainring_model::ring::{ActorState, Memory, Message};
 use chainring_model::store::Store;
 use stateright::Property;
 use stateright::actor::Envelope;
@@ -14,21 +13,16 @@ pub const ON_DISK: &str = "a promise that needs no sync reports only what its di
 /// Checks that each promise in a group would outlast a crash of its node, and reports no vote that
 /// the disk lacks.
 pub fn promises_on_disk<W: AnyModel>() -> Property<W> {
-    Property::always(ON_DISK, |_, state: &W::State| {
-        are_promises_on_disk::<W::Actor>(&state.system, state.system.network.iter_deliverable())
-    })
+    Property::always(ON_DISK, |_, state: &W::State| are_promises_on_disk(&state.system))
 }
 
 /// Evaluates [`promises_on_disk`] on any system, which has the messages `sent` in flight. A promise
 /// is judged while its gateway waits for it.
-pub fn are_promises_on_disk<'a, A: AnyActor>(
-    system: &impl SystemAccess,
-    mut sent: impl Iterator<Item = Envelope<&'a A::Msg>>,
-) -> bool {
+pub fn are_promises_on_disk(system: &impl Access) -> bool {
     let nodes = system.nodes();
-    sent.all(|Envelope { src, dst, msg }| {
-        let Some(Extension::PromiseKeys(answer)) = A::extension(msg) else { return true };
-        let Some(RingState::Gateway(gateway)) = system.states().nth(dst.into()) else {
+    system.messages().all(|Envelope { src, dst, msg }| {
+        let Message::PromiseKeys(answer) = msg else { return true };
+        let Some(ActorState::Gateway(gateway)) = system.states().nth(dst.into()) else {
             return true;
         };
         let disk = system.stores().nth(src.into()).flatten();

@@ -3,7 +3,7 @@
 
 use super::contents;
 use crate::claim::PURGED_IS_CHOSEN;
-use crate::ring::world::SystemAccess;
+use crate::ring::world::Access;
 use crate::ring::world::access::AnyModel;
 use stateright::Property;
 
@@ -17,7 +17,7 @@ pub fn purged_is_chosen<W: AnyModel, const RECENT: usize>() -> Property<W> {
 
 /// Returns whether every value with a ballot above a node's highest purged ballot is the purged
 /// tombstone or a later version.
-pub fn is_purged_chosen(system: &impl SystemAccess, recent: usize) -> bool {
+pub fn is_purged_chosen(system: &impl Access, recent: usize) -> bool {
     let nodes = system.nodes();
     nodes.iter().all(|node| {
         let Some(deleted) = node.floors.version.checked_sub(recent as u64) else { return true };

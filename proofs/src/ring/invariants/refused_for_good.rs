@@ -3,7 +3,7 @@
 
 use super::{content_verdicts, contents};
 use crate::claim::Claim;
-use crate::ring::world::SystemAccess;
+use crate::ring::world::Access;
 use crate::ring::world::access::AnyModel;
 use stateright::Property;
 
@@ -14,7 +14,7 @@ pub fn refused_for_good<W: AnyModel, const RECENT: usize>() -> Property<W> {
 }
 
 /// Returns whether every write refused as unavailable is absent from all registers and proposals.
-pub fn is_refused_for_good(system: &impl SystemAccess) -> bool {
+pub fn is_refused_for_good(system: &impl Access) -> bool {
     let unavailable = system.history().denied();
     unavailable.is_empty()
         || contents(system, &system.nodes(), |_, _, content| {

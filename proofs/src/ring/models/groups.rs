@@ -223,7 +223,7 @@ mod tests {
     use crate::checker::graph::Graph;
     use crate::checker::reduce::Pruning;
     use chainring_model::Without;
-    use chainring_model::extension::{Extension, Packet};
+    use chainring_model::ring::Message;
     use chainring_model::shipped::Feature;
 
     #[test]
@@ -267,8 +267,8 @@ mod tests {
         let entry = catalogue::find("ring-group-twice").expect("a model");
         let Subject::Ring(setup) = &entry.subject else { panic!("a ring") };
         let model = setup.node_model(entry.traffic(setup), Without(None), Pruning::On);
-        let is_short = |msg: &Packet<_>| {
-            let Packet::Extension(Extension::PromiseKeys(answer)) = msg else { return false };
+        let is_short = |msg: &Message| {
+            let Message::PromiseKeys(answer) = msg else { return false };
             answer.is_synced && answer.promises.iter().any(|promise| promise.content.is_none())
         };
         let graph = Graph::of(&model);

@@ -5,10 +5,9 @@ use crate::checker::checked::ActionOf;
 use crate::ring::setup::{CrashTargets, Setup};
 use crate::ring::traffic::Traffic;
 use crate::ring::world::access::{AnyActor, SystemOf, pending, state_of};
-use crate::ring::world::{EPOCH, SystemAccess};
+use crate::ring::world::{Access, EPOCH};
 use chainring_model::coordinator;
-use chainring_model::extension::Extension;
-use chainring_model::ring::{Msg, Phase, Report, RingState, Timer};
+use chainring_model::ring::{ActorState, Message, Phase, Report, Timer};
 use stateright::actor::{ActorModelAction, Id};
 use std::collections::BTreeMap;
 
@@ -56,23 +55,23 @@ impl Setup {
         action: &ActionOf<A>,
     ) -> bool {
         let open = |id: &Id| match state_of(system, *id) {
-            RingState::Coordinator(state) => state.decided.epoch < EPOCH + self.views,
+            ActorState::Coordinator(state) => state.decided.epoch < EPOCH + self.views,
             _ => true,
         };
         match action {
             ActorModelAction::Timeout(_, Timer::Follow) => false,
             ActorModelAction::Timeout(id, Timer::Forget) => {
                 let state = state_of(system, *id);
-                matches!(state, RingState::Gateway(state) if !state.kept.is_empty())
+                matches!(state, ActorState::Gateway(state) if !state.kept.is_empty())
             }
             ActorModelAction::Timeout(id, Timer::Views(_)) => {
-                let RingState::Coordinator(state) = state_of(system, *id) else {
+                let ActorState::Coordinator(state) = state_of(system, *id) else {
                     return false;
                 };
                 open(id) && state.proposal.is_none() && state.promised.is_none()
             }
-            ActorModelAction::Deliver { dst, msg, .. } => match A::single(msg) {
-                Some(Msg::Views(coordinator::Msg::Report(Report::Reform { .. })))
+            ActorModelAction::Deliver { dst, msg, .. } => match A::message(msg) {
+                Message::Views(coordinator::Msg::Report(Report::Reform { .. }))
                     if self.decoded().removes_during_move =>
                 {
                     let nodes = system.nodes();
@@ -81,7 +80,7 @@ impl Setup {
                             .iter()
                             .any(|node| !node.view.old.has(node.id) && !node.registers.is_empty())
                 }
-                Some(Msg::Views(coordinator::Msg::Report(_))) => open(dst),
+                Message::Views(coordinator::Msg::Report(_)) => open(dst),
                 _ => true,
             },
             _ => true,
@@ -90,13 +89,15 @@ impl Setup {
 }
 
 /// Returns whether a message passes between a client and its gateway, inside one process.
-pub(in crate::ring) fn is_local<A: AnyActor>(msg: &A::Msg) -> bool {
-    matches!(A::single(msg), Some(Msg::Opened(_) | Msg::Invoke(_) | Msg::Return(_)))
-        || matches!(A::extension(msg), Some(Extension::InvokeKeys(_)))
+pub(in crate::ring) fn is_local(msg: &Message) -> bool {
+    matches!(
+        msg,
+        Message::Opened(_) | Message::Invoke(_) | Message::InvokeKeys(_) | Message::Return(_)
+    )
 }
 
 /// Returns whether no gateway has begun a ballot beyond this round.
-pub(in crate::ring) fn is_within(system: &impl SystemAccess, rounds: u64) -> bool {
+pub(in crate::ring) fn is_within(system: &impl Access, rounds: u64) -> bool {
     pending(system).all(|(_, pending)| match &pending.phase {
         Phase::Preparing { ballot, .. } => ballot.round() <= rounds,
         Phase::Reading { .. } | Phase::Accepting { .. } | Phase::Waiting => true,

@@ -7,7 +7,7 @@ use crate::checker::run::{Options, run};
 use crate::history::History;
 use crate::ring::actor::{Actor, Model};
 use crate::ring::traffic::Traffic;
-use crate::ring::world::SystemAccess;
+use crate::ring::world::Access;
 use crate::ring::world::access::{StateOf, SystemOf, pending};
 use crate::ring::{Client, CrashTargets, InitialRegister, Setup};
 use crate::simulate::dice::Dice;

@@ -3,14 +3,15 @@
 
 use super::{InitialRegister, KEY_BEFORE, Setup};
 use crate::ring::actor::Actor;
+use crate::ring::actor::NodeActor;
 use crate::ring::machine::OfRegister;
 use crate::ring::traffic::Traffic;
-use crate::ring::world::{ProofActor, ProofStore};
+use crate::ring::world::ProofStore;
 use chainring_model::Without;
 use chainring_model::coordinator::{self, Coordinator};
-use chainring_model::grouping::Grouping;
+use chainring_model::internal::GROUPS;
 use chainring_model::ring::{
-    Floors, Gateway, Key, Lists, Nested, Node, Oracle, RingActor, Row, Script, Timeouts,
+    Floors, Gateway, Key, Lists, Nested, Node, Oracle, Row, Script, Timeouts,
 };
 use chainring_model::shipped::{Feature, RingActors};
 use chainring_model::store::Store;
@@ -31,7 +32,7 @@ impl Setup {
 
     /// Returns the actor builder. Features that have no field in `Setup` are enabled only if all
     /// other features are.
-    fn builder(&self, mechanisms: Without, groups: bool) -> RingActors<Without> {
+    fn builder(&self, mechanisms: Without, traffic: Traffic) -> RingActors<Without> {
         let timeouts = Timeouts {
             deadline: Some(Duration::ZERO),
             keep: Some(Duration::ZERO),
@@ -47,19 +48,22 @@ impl Setup {
             (Feature::Repairs, self.repairs.is_some()),
             (Feature::Rewrites, self.is_shipped()),
             (Feature::RejoinDelay, self.is_shipped()),
-            (Feature::Groups, groups),
+            (Feature::Groups, traffic.has_groups()),
+            (Feature::LateRefusals, traffic.has_groups()),
+            (Feature::AwaitedPromises, self.is_shipped()),
         ];
-        let all = RingActors::new(timeouts, self.recent, mechanisms).attempts(self.attempts);
+        let all = RingActors::new(timeouts, self.recent, mechanisms);
+        let all = all.attempts(self.attempts).at_level(GROUPS);
         let off = features.into_iter().filter(|(_, is_on)| !is_on);
         off.fold(all, |builder, (feature, _)| builder.without(feature))
     }
 
     /// Returns the production features that this configuration disables.
     pub(crate) fn switched_off(&self, traffic: Traffic) -> Vec<Feature> {
-        self.builder(Without(None), traffic.has_groups()).switched_off()
+        self.builder(Without(None), traffic).switched_off()
     }
 
-    /// Builds the actors that nodes run, and their initial stores.
+    /// Builds the actors of a model, and their initial stores.
     pub(in crate::ring) fn node_actors(
         &self,
         mechanisms: Without,
@@ -67,19 +71,27 @@ impl Setup {
     ) -> Vec<(Actor, Option<ProofStore>)> {
         let crash_together = self.processes().concat();
         let mortal = [self.mortal(), crash_together].concat();
-        let of_node = |(id, (actor, store)): (usize, _)| {
-            // The gateways follow the nodes, and the nth of each share a process.
-            let own = Id::from(id % self.nodes);
-            let node = Grouping { actor, own, without: None };
+        let of_role = |(id, (node, store)): (usize, _)| {
+            let own = self.replica_beside(id);
             let may_crash = self.crashes > 0 && mortal.contains(&id.into());
-            (Actor { node, pipeline: None, traffic, may_crash }, store)
+            (Actor { node, pipeline: None, traffic, own, is_downgraded: false, may_crash }, store)
         };
-        self.actors(mechanisms).into_iter().enumerate().map(of_node).collect()
+        self.roles(mechanisms, traffic).into_iter().enumerate().map(of_role).collect()
     }
 
-    /// Builds the released actors, which know no groups, and their initial stores.
-    pub fn actors(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
-        let builder = self.builder(mechanisms, false);
+    /// Returns the replica in an actor's process. The gateways follow the nodes, and the nth of each
+    /// share a process.
+    fn replica_beside(&self, id: usize) -> Id {
+        Id::from(id % self.nodes)
+    }
+
+    /// Builds the actor of each role, and its initial store.
+    pub(crate) fn roles(
+        &self,
+        mechanisms: Without,
+        traffic: Traffic,
+    ) -> Vec<(NodeActor, Option<ProofStore>)> {
+        let builder = self.builder(mechanisms, traffic);
         let view = self.view();
         let gateway = |number: usize| Id::from(self.nodes + number);
         let script = |number: usize| Id::from(self.nodes + self.gateways() + number);
@@ -113,7 +125,7 @@ impl Setup {
             if self.parts {
                 node = node.parts(1);
             }
-            actors.push((RingActor::Node(node), Some(store)));
+            actors.push((NodeActor::Node(node), Some(store)));
         }
         for number in 0..self.gateways() {
             let mut store = ProofStore::default();
@@ -121,7 +133,8 @@ impl Setup {
             let clients = self.clients.iter().enumerate();
             let own = clients.filter(|(_, client)| client.gateway == number);
             let gateway = builder.gateway(own.map(|(number, _)| script(number)).collect());
-            actors.push((RingActor::Gateway(gateway.executing(&OfRegister)), Some(store)));
+            let gateway = gateway.beside(self.replica_beside(self.nodes + number));
+            actors.push((NodeActor::Gateway(gateway.executing(&OfRegister)), Some(store)));
         }
         for (number, client) in self.clients.iter().enumerate() {
             let before = &self.clients[..number];
@@ -132,13 +145,13 @@ impl Setup {
                 ops: client.ops.clone(),
                 lists: client.lists.then(|| Lists { view: self.listed_view(), mechanisms }),
             };
-            actors.push((RingActor::Script(script), None));
+            actors.push((NodeActor::Script(script), None));
         }
         if !self.plan.is_empty() {
             let plan = self.plan.iter().map(|(old, new)| (self.ring(old), self.ring(new)));
             let told = (0..self.nodes + self.gateways()).map(Id::from).collect();
             let (plan, mechanisms) = (plan.collect(), mechanisms);
-            actors.push((RingActor::Oracle(Oracle { view, plan, told, mechanisms }), None));
+            actors.push((NodeActor::Oracle(Oracle { view, plan, told, mechanisms }), None));
             return actors;
         }
         for number in 0..self.coordinators {
@@ -150,7 +163,7 @@ impl Setup {
             if self.is_reconfigurable() {
                 coordinator = coordinator.reconfigurable();
             }
-            actors.push((RingActor::Coordinator(coordinator), Some(store.0)));
+            actors.push((NodeActor::Coordinator(coordinator), Some(store.0)));
         }
         actors
     }

@@ -1,29 +1,50 @@
-//! Lets the ring's properties and reductions read a system of either type of actor.
-//!
-//! The built-in models run the actor of a node. `Setup::model` was released with the older
-//! [`ProofActor`], and keeps the same properties and reductions.
+//! Lets the ring's properties and reductions read a system: of a search, a walk or a simulation.
 
-use super::{ProofActor, ProofStore, StoredNode, SystemAccess};
+use super::{ProofStore, StoredNode};
 use crate::checker::intern::{Interned, QuickMap};
 use crate::checker::model::Checked;
 use crate::checker::state::{CheckedState, Internable, System};
 use crate::history::{History, Recorder};
-use chainring_model::extension::Extension;
+use crate::ring::actor::NodeActor;
 use chainring_model::kv::{Key, OpId};
 use chainring_model::prune::Prune;
 use chainring_model::ring::msg::Accept;
-use chainring_model::ring::{Memory, Msg, Pending, RingState, Timer};
+use chainring_model::ring::{ActorState, Message, Pending, Timer};
 use stateright::Model;
 use stateright::actor::{Envelope, Id};
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// An actor of a ring's model.
+/// Read access to a system of a ring's actors.
+pub(crate) trait Access {
+    /// Returns the history of client operations and view changes.
+    fn history(&self) -> &History;
+
+    /// Returns each actor's in-memory state, by id.
+    fn states(&self) -> impl Iterator<Item = &ActorState<ProofStore>>;
+
+    /// Returns each actor's saved store, by id.
+    fn stores(&self) -> impl Iterator<Item = Option<&ProofStore>>;
+
+    /// Returns the messages in flight.
+    fn messages(&self) -> impl Iterator<Item = Envelope<&Message>>;
+
+    /// Returns the proposals in flight, also those in groups.
+    fn proposals(&self) -> impl Iterator<Item = &Accept> {
+        self.messages().flat_map(|envelope| envelope.msg.proposals())
+    }
+
+    /// Returns each node's decoded store, by id.
+    fn nodes(&self) -> Vec<Rc<StoredNode>>;
+}
+
+/// An actor of a ring's model: that of the built-in models, or the released one.
 pub(crate) trait AnyActor:
     Prune<Timer = Timer, Storage = ProofStore> + Internable + Clone + Send + Sync
 {
     /// Returns the actor's role, with its settings.
-    fn role(&self) -> &ProofActor;
+    fn role(&self) -> Cow<'_, NodeActor>;
 
     /// Returns the replica that a gateway asks first for the promises of a group.
     fn asks_first(&self) -> Option<Id>;
@@ -32,77 +53,16 @@ pub(crate) trait AnyActor:
     fn is_finished(&self, state: &Self::State) -> bool;
 
     /// Returns the state of the actor's role.
-    fn state(state: &Self::State) -> &RingState<ProofStore>;
+    fn state(state: &Self::State) -> &ActorState<ProofStore>;
 
     /// Returns a copy of `state` in which the role has the state `role`.
-    fn with_state(state: &Self::State, role: RingState<ProofStore>) -> Self::State;
+    fn with_state(state: &Self::State, role: ActorState<ProofStore>) -> Self::State;
 
-    /// Returns a replica's promises in memory, if the actor can keep any.
-    fn memory(state: &Self::State) -> Option<&Memory>;
+    /// Returns a message as a node's actor has it.
+    fn message(msg: &Self::Msg) -> &Message;
 
-    /// Returns the message, unless only a node's actor knows it.
-    fn single(msg: &Self::Msg) -> Option<&Msg>;
-
-    /// Returns the message, if only a node's actor knows it.
-    fn extension(msg: &Self::Msg) -> Option<&Extension>;
-
-    /// Converts a message that both types of actor know.
-    fn wrap(msg: Msg) -> Self::Msg;
-
-    /// Returns the proposals in a message.
-    fn proposals(msg: &Self::Msg) -> &[Accept] {
-        match (Self::single(msg), Self::extension(msg)) {
-            (Some(Msg::Accept(accept)), _) => std::slice::from_ref(accept),
-            (_, Some(Extension::AcceptKeys(accepts))) => accepts,
-            _ => &[],
-        }
-    }
-
-    /// Returns whether the message carries promises that need no sync.
-    fn is_early_promise(msg: &Self::Msg) -> bool {
-        matches!(Self::extension(msg), Some(Extension::PromiseKeys(it)) if it.is_synced)
-    }
-}
-
-impl AnyActor for ProofActor {
-    fn role(&self) -> &ProofActor {
-        self
-    }
-
-    fn asks_first(&self) -> Option<Id> {
-        None
-    }
-
-    fn is_finished(&self, state: &Self::State) -> bool {
-        match (self, state) {
-            (ProofActor::Script(script), RingState::Script(state)) => script.is_finished(state),
-            _ => true,
-        }
-    }
-
-    fn state(state: &Self::State) -> &RingState<ProofStore> {
-        state
-    }
-
-    fn with_state(_: &Self::State, role: RingState<ProofStore>) -> Self::State {
-        role
-    }
-
-    fn memory(_: &Self::State) -> Option<&Memory> {
-        None
-    }
-
-    fn single(msg: &Msg) -> Option<&Msg> {
-        Some(msg)
-    }
-
-    fn extension(_: &Msg) -> Option<&Extension> {
-        None
-    }
-
-    fn wrap(msg: Msg) -> Msg {
-        msg
-    }
+    /// Does the opposite of [`message`](Self::message).
+    fn wrap(msg: Message) -> Self::Msg;
 }
 
 /// A model of a ring.
@@ -137,12 +97,12 @@ pub(crate) type StateOf<A> = CheckedState<A, History>;
 /// A system of a ring's actors.
 pub(crate) type SystemOf<A> = System<A, History>;
 
-impl<A: AnyActor> SystemAccess for SystemOf<A> {
+impl<A: AnyActor> Access for SystemOf<A> {
     fn history(&self) -> &History {
         &self.history
     }
 
-    fn states(&self) -> impl Iterator<Item = &RingState<ProofStore>> {
+    fn states(&self) -> impl Iterator<Item = &ActorState<ProofStore>> {
         self.actor_states.iter().map(|state| A::state(state))
     }
 
@@ -150,12 +110,9 @@ impl<A: AnyActor> SystemAccess for SystemOf<A> {
         self.actor_storages.iter().map(|store| store.as_deref())
     }
 
-    fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>> {
-        self.network.iter_deliverable().filter_map(single_in::<A>)
-    }
-
-    fn proposals(&self) -> impl Iterator<Item = &Accept> {
-        self.network.iter_deliverable().flat_map(|envelope| A::proposals(envelope.msg))
+    fn messages(&self) -> impl Iterator<Item = Envelope<&Message>> {
+        let sent = self.network.iter_deliverable();
+        sent.map(|Envelope { src, dst, msg }| Envelope { src, dst, msg: A::message(msg) })
     }
 
     fn nodes(&self) -> Vec<Rc<StoredNode>> {
@@ -163,14 +120,8 @@ impl<A: AnyActor> SystemAccess for SystemOf<A> {
     }
 }
 
-/// Returns the envelope of a message that both types of actor know.
-pub(crate) fn single_in<A: AnyActor>(envelope: Envelope<&A::Msg>) -> Option<Envelope<&Msg>> {
-    let Envelope { src, dst, msg } = envelope;
-    Some(Envelope { src, dst, msg: A::single(msg)? })
-}
-
 /// Returns the state of one actor's role.
-pub(crate) fn state_of<A: AnyActor>(system: &SystemOf<A>, id: Id) -> &RingState<ProofStore> {
+pub(crate) fn state_of<A: AnyActor>(system: &SystemOf<A>, id: Id) -> &ActorState<ProofStore> {
     A::state(&system.actor_states[usize::from(id)])
 }
 
@@ -202,18 +153,18 @@ pub(crate) fn finished<W: AnyModel>(model: &W, state: &W::State) -> bool {
 }
 
 /// Returns the keys in each client's last key listing, and whether their replicas agreed.
-pub(crate) fn found(system: &impl SystemAccess) -> impl Iterator<Item = &(Key, bool)> {
+pub(crate) fn found(system: &impl Access) -> impl Iterator<Item = &(Key, bool)> {
     let found = system.states().filter_map(|state| match state {
-        RingState::Script(script) => script.found.as_ref(),
+        ActorState::Script(script) => script.found.as_ref(),
         _ => None,
     });
     found.flat_map(|(_, found)| found)
 }
 
 /// Returns every pending operation with its id.
-pub(crate) fn pending(system: &impl SystemAccess) -> impl Iterator<Item = (OpId, &Pending)> {
+pub(crate) fn pending(system: &impl Access) -> impl Iterator<Item = (OpId, &Pending)> {
     let gateways = system.states().enumerate().filter_map(|(id, state)| match state {
-        RingState::Gateway(gateway) => Some((Id::from(id), gateway)),
+        ActorState::Gateway(gateway) => Some((Id::from(id), gateway)),
         _ => None,
     });
     gateways.flat_map(|(gateway, state)| {

@@ -3,9 +3,9 @@
 use super::{Node, Overview, holding, listed};
 use crate::ring::actor::Actor;
 use crate::ring::world::access::{SystemOf, pending};
-use crate::ring::world::{StoredNode, SystemAccess, decided, installed};
+use crate::ring::world::{Access, StoredNode, decided, installed};
 use chainring_model::ring::place::position;
-use chainring_model::ring::{Ballot, Phase, RingState, View};
+use chainring_model::ring::{ActorState, Ballot, Phase, View};
 use stateright::actor::Id;
 
 type System = SystemOf<Actor>;
@@ -44,13 +44,13 @@ pub(super) fn view_in_words(
 
 fn node(system: &System, newest: &View, disk: &StoredNode, key: &str, names: &[String]) -> Node {
     let (id, at) = (disk.id, position(key.as_bytes()));
-    let state = &system.actor_states[usize::from(id)].grouping;
-    let memory = match &state.ring {
-        RingState::Node(state) => StoredNode::of(id, &state.store),
+    let running = match &system.actor_states[usize::from(id)].role {
+        ActorState::Node(state) => Some(state),
         _ => None,
     };
+    let memory = running.and_then(|state| StoredNode::of(id, &state.store));
     let stored = memory.as_ref().unwrap_or(disk);
-    let in_memory = state.memory.register(at, &key.into());
+    let in_memory = running.and_then(|state| state.memory.register(at, &key.into()));
     let register = in_memory.cloned().unwrap_or_else(|| stored.register(&key.into()));
     let mut tokens = newest.new.tokens.iter().chain(&*newest.old.tokens);
     let mut fields = vec![
@@ -61,8 +61,9 @@ fn node(system: &System, newest: &View, disk: &StoredNode, key: &str, names: &[S
     if stored.floors.ballot != Ballot::default() {
         fields.push(("floor", ballot(stored.floors.ballot, names)));
     }
-    if state.memory.fence() != Ballot::default() {
-        fields.push(("fence", ballot(state.memory.fence(), names)));
+    let fence = running.map(|state| state.memory.fence()).unwrap_or_default();
+    if fence != Ballot::default() {
+        fields.push(("fence", ballot(fence, names)));
     }
     Node {
         name: listed([id], names),

@@ -168,10 +168,6 @@ impl Traffic for ChainProtocol {
         matches!(msg, chain::Msg::Views(Heartbeat(_) | Reported(Report::Join)))
     }
 
-    fn ignores(policy: &Policy, state: &Self::State, src: Id, msg: &chain::Msg) -> bool {
-        policy.ignores(state, src, msg)
-    }
-
     fn asks_for_lease(msg: &chain::Msg) -> bool {
         matches!(msg, chain::Msg::Views(coordinator::Msg::Heartbeat(_)))
     }

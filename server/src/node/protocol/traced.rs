@@ -35,10 +35,6 @@ impl<P: Protocol> Traced for Trace<P> {
         P::may_be_proxied(msg)
     }
 
-    fn parts(msg: &P::Msg) -> Option<Vec<u64>> {
-        P::parts(msg)
-    }
-
     fn may_be_postponed(timer: P::Timer) -> bool {
         P::may_be_postponed(timer)
     }

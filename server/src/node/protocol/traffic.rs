@@ -62,12 +62,6 @@ pub(crate) trait Traffic: Protocol {
     /// Describes a message to a replica, if delaying it slows clients' writes down.
     fn write(src: Id, dst: Id, msg: &Self::Msg) -> Option<Write>;
 
-    /// Returns the feature level that this node must have stored before it takes a message, since
-    /// an older release would misread what it leaves on the disk. The message is dropped till then.
-    fn needs_level(_msg: &Self::Msg) -> Option<u32> {
-        None
-    }
-
     /// Returns whether a message brings a member keys of which it was no replica. It is dropped
     /// while the disk has little room, or one failed node would make others fail.
     fn adds_share(_state: &Self::State, _sent: &Envelope<Box<Self::Msg>>) -> bool {
@@ -109,11 +103,6 @@ pub(crate) trait Traffic: Protocol {
 
     /// Returns whether a message is a heartbeat, which coordinators answer.
     fn asks_for_lease(_msg: &Self::Msg) -> bool {
-        false
-    }
-
-    /// Returns whether to drop an incoming heartbeat.
-    fn ignores(_: &Policy, _: &Self::State, _src: Id, _: &Self::Msg) -> bool {
         false
     }
 

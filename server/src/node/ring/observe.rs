@@ -16,14 +16,12 @@ pub(crate) use repairs::Repairs;
 use crate::node::observe::suspicions::SuspicionLog;
 use crate::node::observe::{ActorStatus, Observe};
 use crate::node::protocol::Protocol;
-use crate::node::ring::{RingProtocol, accepts};
+use crate::node::ring::RingProtocol;
 use absence::Absence;
 use catch_up::CatchUp;
 use chainring_model::coordinator;
-use chainring_model::encoding::Route;
-use chainring_model::extension::Packet::Released;
-use chainring_model::ring::encoding::Message;
-use chainring_model::ring::{Content, Msg, Report, RingState, Timer, View};
+use chainring_model::internal::{GROUPS, singles};
+use chainring_model::ring::{ActorState, Message, Report, Timer, View};
 use chainring_runtime::driver::{Event, Step};
 use deadlines::Deadlines;
 use rewrites::Rewrites;
@@ -36,9 +34,9 @@ type StepOf<'a> = Step<'a, <RingProtocol as Protocol>::Actor>;
 
 /// Returns the messages of single keys that a step has received, without the contents that a group
 /// leaves out.
-fn received(step: &StepOf<'_>) -> Vec<Msg> {
+fn received(step: &StepOf<'_>) -> Vec<Message> {
     let Event::Deliver { msg, .. } = step.event else { return Vec::new() };
-    msg.singles(|_| Content::default())
+    singles(msg)
 }
 
 /// The published status of a ring actor. Each role fills in only its own fields.
@@ -137,8 +135,8 @@ impl Observe for RingProtocol {
     }
 
     fn observe(actor: &ActorStatus<Self>, notes: &mut ObserverState, step: &StepOf<'_>) {
-        match &step.state.ring {
-            RingState::Node(node) => {
+        match &step.state {
+            ActorState::Node(node) => {
                 let deadlines = notes.deadlines.get_or_insert_with(|| actor.status().deadlines);
                 let msg =
                     if let Event::Deliver { msg, .. } = step.event { Some(msg) } else { None };
@@ -154,22 +152,19 @@ impl Observe for RingProtocol {
                     notes.round.observe(step, node, &mut status.repairs);
                     status.catch_up.observe(step, &node.view, &node.walk);
                     status.given_up.extend(&node.view.lost);
-                    if is_start || matches!(msg, Some(Released(Msg::Belong(_)))) {
+                    if is_start || matches!(msg, Some(Message::Belong(_))) {
                         status.is_leaving = !node.is_wanted();
                     }
                     for command in step.out {
-                        if let Command::Send(_, Released(msg)) = command
-                            && let Some(Message::Rewrite { key, .. }) =
-                                Message::decode(msg, Route::ToClient)
-                        {
-                            status.rewrites.add(&key);
+                        if let Command::Send(_, Message::Rewrite(it)) = command {
+                            status.rewrites.add(&it.key);
                         }
                     }
                 });
                 notes.operations.node(step);
             }
-            RingState::Gateway(_) => notes.operations.gateway(step),
-            RingState::Coordinator(coordinator) => {
+            ActorState::Gateway(_) => notes.operations.gateway(step),
+            ActorState::Coordinator(coordinator) => {
                 let deciding = coordinator.accepted.is_some() || coordinator.proposal.is_some();
                 let mut status = Status { deciding, ..Status::default() };
                 for (src, report) in &coordinator.reports {
@@ -186,12 +181,12 @@ impl Observe for RingProtocol {
                 notes.log_force_remove_vote(step, &coordinator.decided, &status.gone);
                 actor.update(|shown| *shown = status);
             }
-            RingState::Member(member) => {
+            ActorState::Member(member) => {
                 let (alive, gone) = (member.alive().count(), member.gone());
                 notes.suspicions.observe(actor, step, &gone);
                 actor.update(|status| (status.alive, status.gone) = (alive, gone));
             }
-            RingState::Oracle(_) | RingState::Script(_) | RingState::Stopped => {}
+            _ => {}
         }
     }
 
@@ -201,10 +196,14 @@ impl Observe for RingProtocol {
         if deadlines::brought(msg).next().is_some() {
             return true;
         }
-        let Some(msg) = msg.released() else { return log::is_on() };
         match msg {
-            Msg::Read(_) | Msg::Prepare(_) | Msg::Accept(_) => log::is_on_for_nodes(),
-            Msg::Invoke(_) | Msg::Vote(_) | Msg::Promise(_) | Msg::Accepted(_) => log::is_on(),
+            Message::Read(_) | Message::Prepare(_) | Message::Accept(_) => log::is_on_for_nodes(),
+            Message::Invoke(_) | Message::Vote(_) | Message::Promise(_) | Message::Accepted(_) => {
+                log::is_on()
+            }
+            Message::Synced | Message::Level(_) => false,
+            // The other messages of this level are those of groups.
+            _ if msg.level() == GROUPS => log::is_on(),
             _ => true,
         }
     }
@@ -212,6 +211,6 @@ impl Observe for RingProtocol {
     /// Returns true for writes while the replica has stale keys, since a write may bring such a key
     /// up to date.
     fn awaits(notes: &ObserverState, msg: &Self::Msg) -> bool {
-        !accepts(msg).is_empty() && notes.round.misses_keys()
+        !msg.proposals().is_empty() && notes.round.misses_keys()
     }
 }

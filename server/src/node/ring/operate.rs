@@ -21,16 +21,19 @@ use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
 use crate::resp::{Executor, Lines, MembershipRequest, Unready};
 use crate::status::{NodeHealth, me};
+use chainring_commands::Level;
 use chainring_model::coordinator;
-use chainring_model::extension::Extension;
-use chainring_model::extension::Packet::{self, Released};
 use chainring_model::ring::msg::Belong;
 use chainring_model::ring::place::is_majority;
-use chainring_model::ring::{Msg, Report, View};
+use chainring_model::ring::{Message, Report, View};
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::task::JoinSet;
+
+/// How often a node repeats its feature level to its actors.
+const LEVEL_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Operate for RingProtocol {
     const SPREAD_ADVICE: &'static str = "give it nodes in as many zones as a key has replicas, \
@@ -115,7 +118,7 @@ impl Operate for RingProtocol {
                 return Err(cannot_spare(&view));
             }
             MembershipRequest::Belong(wanted) => {
-                client.send(node.node.replica(), Released(Msg::Belong(Belong { wanted })));
+                client.send(node.node.replica(), Message::Belong(Belong { wanted }));
                 return Ok(());
             }
             MembershipRequest::Reform(epoch, _) if epoch != view.epoch => {
@@ -137,8 +140,7 @@ impl Operate for RingProtocol {
             }
         };
         for coordinator in &view.coordinators {
-            client
-                .send(*coordinator, Released(Msg::Views(coordinator::Msg::Report(report.clone()))));
+            client.send(*coordinator, Message::Views(coordinator::Msg::Report(report.clone())));
         }
         Ok(())
     }
@@ -153,13 +155,27 @@ impl Operate for RingProtocol {
 
     fn prepare_stop(node: &Context<Self>) {
         if let Some(client) = node.clients.first() {
-            client.send(node.node.replica(), Packet::Extension(Extension::Stopping));
+            client.send(node.node.replica(), Message::Stopping);
         }
     }
 
     async fn run_background(node: Arc<Context<Self>>) {
         let rewrites = rewrites::run_background(Arc::clone(&node));
-        tokio::join!(rewrites, removed::report(&node), catch_up::run(&node));
+        tokio::join!(tell_level(&node), rewrites, removed::report(&node), catch_up::run(&node));
+    }
+}
+
+/// Tells the node's replica and gateway the feature level in use, once it allows groups. It repeats
+/// that, because a full queue drops a message.
+async fn tell_level(node: &Context<RingProtocol>) {
+    node.level.reached(Level::groups_keys).await;
+    let Some(client) = node.clients.first() else { return };
+    let gateway = node.gateway(0).map(|gateway| gateway.config.id);
+    loop {
+        for actor in gateway.into_iter().chain([node.node.replica()]) {
+            client.send(actor, Message::Level(node.level.in_use().number()));
+        }
+        tokio::time::sleep(LEVEL_INTERVAL).await;
     }
 }
 

@@ -1,16 +1,15 @@
 //! The ring's implementation of `Traffic`: finds values in messages and rows, and builds liveness
 //! probes.
 
-use super::{RingProtocol, accepts};
+use super::RingProtocol;
 use crate::config::NodeConfig;
 use crate::node::protocol::{Needs, StoreOf, Traffic, Write};
 use chainring_model::busy::{Heard, Policy};
-use chainring_model::extension::{Extension, Packet};
+use chainring_model::internal::RingShaper;
 use chainring_model::kv;
 use chainring_model::kv::Value;
-use chainring_model::ring::encoding::Message;
-use chainring_model::ring::{self, RingState};
-use chainring_model::shaping::RingShaping;
+use chainring_model::ring::msg::Scan;
+use chainring_model::ring::{self, ActorState, Message};
 use chainring_runtime::transport::Purpose;
 use stateright::actor::{Envelope, Id};
 use std::ops::Range;
@@ -20,16 +19,16 @@ use std::time::Duration;
 const SHORT_BYTES: usize = 64 << 10;
 
 impl Traffic for RingProtocol {
-    type Shaping = RingShaping;
+    type Shaping = RingShaper;
 
     const MOVES_OLD_VALUE: bool = true;
     const SERVES_BY_QUORUM: bool = true;
 
     fn values(msg: &Self::Msg, mut each: impl FnMut(&[u8], usize)) {
-        accepts(msg).iter().for_each(|accept| each(&accept.key, length(&accept.content)));
-        let copies = match msg.released() {
-            Some(ring::Msg::Rows(fetched)) => &fetched.rows,
-            Some(ring::Msg::Copies(repaired)) => &repaired.rows,
+        msg.proposals().iter().for_each(|accept| each(&accept.key, length(&accept.content)));
+        let copies = match msg {
+            Message::Rows(fetched) => &fetched.rows,
+            Message::Copies(repaired) => &repaired.rows,
             _ => return,
         };
         for copy in copies {
@@ -38,67 +37,56 @@ impl Traffic for RingProtocol {
     }
 
     fn written_values(msg: &Self::Msg, each: &mut dyn FnMut(&Value)) {
-        accepts(msg).iter().filter_map(|accept| accept.content.value.as_ref()).for_each(each);
+        msg.proposals().iter().filter_map(|accept| accept.content.value.as_ref()).for_each(each);
     }
 
     fn purpose(msg: &Self::Msg) -> Purpose {
-        let Some(msg) = msg.released() else { return Purpose::Other };
         match msg {
-            ring::Msg::Read(_) | ring::Msg::Prepare(_) => Purpose::Request,
-            ring::Msg::Fetch(_) | ring::Msg::Want(_) => Purpose::PageRequest,
-            ring::Msg::Rows(_) | ring::Msg::Copies(_) => Purpose::Page,
-            ring::Msg::Views(_) | ring::Msg::Members(_) => Purpose::Urgent,
+            Message::Read(_) | Message::Prepare(_) => Purpose::Request,
+            Message::Fetch(_) | Message::Want(_) => Purpose::PageRequest,
+            Message::Rows(_) | Message::Copies(_) => Purpose::Page,
+            Message::Views(_) | Message::Members(_) => Purpose::Urgent,
             _ => Purpose::Other,
         }
     }
 
     fn replica_store(state: &Self::State) -> Option<&StoreOf<Self>> {
-        let RingState::Node(node) = &state.ring else { return None };
+        let ActorState::Node(node) = state else { return None };
         Some(&node.store)
     }
 
     fn release_stored(state: &mut Self::State) {
-        if let RingState::Node(node) = &mut state.ring {
+        if let ActorState::Node(node) = state {
             node.store.release_stored();
         }
     }
 
     fn write(_: Id, _: Id, msg: &Self::Msg) -> Option<Write> {
         let (rows, bytes) = match msg {
-            Packet::Released(ring::Msg::Prepare(_)) => (1, 0),
-            Packet::Extension(Extension::PrepareKeys(prepares)) => {
+            Message::Prepare(_) => (1, 0),
+            Message::PrepareKeys(prepares) => {
                 (1, prepares.iter().map(|it| size_of_val(it) + it.prepare.key.len()).sum())
             }
-            _ => (accepts(msg).len(), value_bytes(msg)),
+            _ => (msg.proposals().len(), value_bytes(msg)),
         };
         // The keys of a group are sent again one by one.
-        let may_be_lost = accepts(msg).iter().all(|it| length(&it.content) <= SHORT_BYTES);
+        let may_be_lost = msg.proposals().iter().all(|it| length(&it.content) <= SHORT_BYTES);
         (rows > 0).then_some(Write { rows, bytes, may_be_lost })
     }
 
     fn adds_share(state: &Self::State, sent: &Envelope<Box<Self::Msg>>) -> bool {
-        let Packet::Released(ring::Msg::Rows(page)) = &*sent.msg else { return false };
-        let RingState::Node(node) = &state.ring else { return false };
+        let Message::Rows(page) = &*sent.msg else { return false };
+        let ActorState::Node(node) = state else { return false };
         !node.view.old_replicas(page.span.upto).contains(&sent.dst)
-    }
-
-    /// The first `PrepareKeys` makes a replica keep its promises in memory.
-    fn needs_level(msg: &Self::Msg) -> Option<u32> {
-        let Packet::Extension(msg @ Extension::PrepareKeys(_)) = msg else { return None };
-        Some(msg.listed().level)
     }
 
     fn needs(msg: &Self::Msg) -> Option<Needs<Self>> {
         let keys: Vec<&kv::Key> = match msg {
-            Packet::Released(ring::Msg::Read(read)) => vec![&read.key],
-            Packet::Released(ring::Msg::Prepare(prepare)) => vec![&prepare.key],
-            Packet::Extension(Extension::ReadKeys(read)) => {
-                read.keys.iter().map(|(key, _)| key).collect()
-            }
-            Packet::Extension(Extension::PrepareKeys(prepares)) => {
-                prepares.iter().map(|it| &it.prepare.key).collect()
-            }
-            _ => accepts(msg).iter().map(|accept| &accept.key).collect(),
+            Message::Read(read) => vec![&read.key],
+            Message::Prepare(prepare) => vec![&prepare.key],
+            Message::ReadKeys(read) => read.keys.iter().map(|(key, _)| key).collect(),
+            Message::PrepareKeys(prepares) => prepares.iter().map(|it| &it.prepare.key).collect(),
+            _ => msg.proposals().iter().map(|accept| &accept.key).collect(),
         };
         let bytes = value_bytes(msg) + keys.iter().map(|key| key.len()).sum::<usize>();
         let row = |key: &&kv::Key| ring::Key::Register(ring::place::position(key), (*key).clone());
@@ -121,12 +109,11 @@ impl Traffic for RingProtocol {
     /// Returns whether a message may give the gateway the value on which it executes commands.
     fn may_take_long(state: &Self::State, msg: &Self::Msg) -> bool {
         match msg {
-            _ if !matches!(state.ring, RingState::Gateway(_)) => false,
-            Packet::Released(ring::Msg::Invoke(invoke)) => !invoke.op.is_read(),
-            Packet::Released(msg) => matches!(msg, ring::Msg::Vote(_) | ring::Msg::Promise(_)),
-            Packet::Extension(msg) => {
-                matches!(msg, Extension::InvokeKeys(_) | Extension::PromiseKeys(_))
-            }
+            _ if !matches!(state, ActorState::Gateway(_)) => false,
+            Message::Invoke(invoke) => !invoke.op.is_read(),
+            Message::Vote(_) | Message::Promise(_) => true,
+            Message::InvokeKeys(_) | Message::PromiseKeys(_) => true,
+            _ => false,
         }
     }
 
@@ -140,15 +127,16 @@ impl Traffic for RingProtocol {
         policy.postpone_in_ring(heard, timer, set)
     }
 
-    /// Pings the replica instead of asking for its view, which may be large in a ring.
+    /// Scans past the last key, so that the answer is short. A ring's view may be large.
     fn probe(node: &NodeConfig, epoch: u64) -> Option<(Id, Self::Msg)> {
-        Some((node.replica(), Packet::Released(Message::Ping { epoch }.encode())))
+        let after = Some((u64::MAX, kv::Key::from("")));
+        Some((node.replica(), Message::Scan(Scan { epoch, ticket: u64::MAX, after, limit: 1 })))
     }
 }
 
 /// Returns the length of the values that a message proposes.
-fn value_bytes(msg: &Packet<ring::Msg>) -> usize {
-    accepts(msg).iter().map(|accept| length(&accept.content)).sum()
+fn value_bytes(msg: &Message) -> usize {
+    msg.proposals().iter().map(|accept| length(&accept.content)).sum()
 }
 
 fn length(content: &ring::Content) -> usize {
@@ -166,7 +154,7 @@ mod tests {
         let id = kv::OpId { gateway: 9.into(), incarnation: 1, lane: 0, seq: 1 };
         let (key, ballot) = (kv::Key::from("k"), ring::Ballot::default());
         let write = |msg| {
-            let write = RingProtocol::write(0.into(), 1.into(), &Packet::Extension(msg));
+            let write = RingProtocol::write(0.into(), 1.into(), &msg);
             write.map(|it| (it.rows, it.bytes, it.may_be_lost))
         };
         let accept = |bytes| {
@@ -174,15 +162,11 @@ mod tests {
                 ring::Content { value: Some(vec![0; bytes].into()), ..Default::default() };
             Accept { id, key: key.clone(), ballot, content, rider: None }
         };
-        assert_eq!(
-            write(Extension::AcceptKeys(vec![accept(1000); 100])),
-            Some((100, 100_000, true))
-        );
-        assert_eq!(write(Extension::AcceptKeys(vec![accept(100_000)])), Some((1, 100_000, false)));
+        assert_eq!(write(Message::AcceptKeys(vec![accept(1000); 100])), Some((100, 100_000, true)));
+        assert_eq!(write(Message::AcceptKeys(vec![accept(100_000)])), Some((1, 100_000, false)));
         let prepare = KeyPrepare { prepare: Prepare { id, key, ballot }, known: None };
-        let (bytes, group) = (size_of_val(&prepare) + 1, Extension::PrepareKeys(vec![prepare; 3]));
-        assert_eq!(RingProtocol::needs_level(&Packet::Extension(group.clone())), Some(3));
+        let (bytes, group) = (size_of_val(&prepare) + 1, Message::PrepareKeys(vec![prepare; 3]));
         assert_eq!(write(group), Some((1, 3 * bytes, true)));
-        assert_eq!(write(Extension::Synced), None);
+        assert_eq!(write(Message::Synced), None);
     }
 }

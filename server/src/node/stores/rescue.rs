@@ -58,7 +58,7 @@ type ChainState = chain::ReplicaState<StoreOf<ChainProtocol>>;
 /// The recovered state of a chain or ring replica, from which its keys are read.
 pub(super) enum Keys {
     Chain(Box<ChainState>),
-    Ring(Id, Box<ring::NodeState<StoreOf<RingProtocol>>>),
+    Ring(Id, Box<ring::AcceptorState<StoreOf<RingProtocol>>>),
 }
 
 /// An opened replica store, with the cluster, actor and chain that it belongs to.
@@ -171,7 +171,7 @@ fn of_chain(dir: &Path) -> Result<(Rescue, ChainState), StoresError> {
 fn of_ring(dir: &Path) -> Result<(Rescue, Keys), StoresError> {
     let Found { store, cluster, id, chain, written } = find::<RingProtocol>(dir)?;
     let node = ring::Node::new(ring::RECENT, ring::Timeouts::default());
-    let state = node.rescue(id, store).ok_or_else(|| without_view(dir))?;
+    let state = node.rescued(id, store).ok_or_else(|| without_view(dir))?;
     let rescue = Rescue {
         cluster,
         protocol: config::Protocol::Ring,

@@ -3,7 +3,7 @@ use super::*;
 use crate::kv::{Batch, LARGE_BATCH_BYTES, Table};
 use crate::mechanism::Intact;
 use crate::ring::msg::{Accepted, Invoke, Promise, Refuse, Return};
-use crate::ring::{Ballot, Msg, RingActor, Timeouts, Timer};
+use crate::ring::{Actor, Ballot, Message, Timeouts, Timer};
 use crate::store::MapStore;
 use crate::tests::{Sent, Solo};
 
@@ -29,52 +29,57 @@ impl Machine for Echo {
     }
 }
 
-fn executing() -> Solo<Actor> {
+fn executing() -> Solo<Tested> {
     let mut store = MapStore::default();
     Gateway::init(&mut store, view(1));
     let gateway = Gateway::with(vec![CLIENT.into()], 4, None, Timeouts::default(), Intact);
-    Solo::start(RingActor::Gateway(gateway.executing(&Echo)), OWN, store)
+    Solo::start(Actor::Gateway(gateway.executing(&Echo)), OWN, store)
 }
 
 fn batch(run: impl Into<Value>) -> Op {
     Op::of_batch(Batch::writing(vec![run.into()], Vec::new()))
 }
 
-fn invoke(key: kv::Key, op: Op) -> Msg {
-    Msg::Invoke(Invoke { id: id(), key, op })
+fn invoke(key: kv::Key, op: Op) -> Message {
+    Message::Invoke(Invoke { id: id(), key, op })
 }
 
-fn returns(outcome: Outcome) -> Sent<Actor> {
-    vec![(CLIENT, Msg::Return(Return { id: id(), outcome }))]
+fn returns(outcome: Outcome) -> Sent<Tested> {
+    vec![(CLIENT, Message::Return(Return { id: id(), outcome }))]
 }
 
-fn replies(reply: &str) -> Sent<Actor> {
+fn replies(reply: &str) -> Sent<Tested> {
     returns(outcome(vec![reply.into()]))
 }
 
 /// Delivers promises from nodes 0 and 1. Node 0 reports `held`, and so does node 1 if `chosen`.
-fn promise(gateway: &mut Solo<Actor>, ballot: Ballot, held: Content, chosen: bool) -> Sent<Actor> {
+fn promise(
+    gateway: &mut Solo<Tested>,
+    ballot: Ballot,
+    held: Content,
+    chosen: bool,
+) -> Sent<Tested> {
     let promise = |accepted, content| Promise { id: id(), ballot, accepted, voted: true, content };
-    gateway.hears(0, Msg::Promise(promise(rival(2), held.clone())));
+    gateway.hears(0, Message::Promise(promise(rival(2), held.clone())));
     let other = if chosen { promise(rival(2), held) } else { promise(rival(1), old(1)) };
-    gateway.hears(1, Msg::Promise(other))
+    gateway.hears(1, Message::Promise(other))
 }
 
-fn accept(gateway: &mut Solo<Actor>, ballot: Ballot) -> Sent<Actor> {
-    gateway.hears(0, Msg::Accepted(Accepted { id: id(), ballot }));
-    gateway.hears(1, Msg::Accepted(Accepted { id: id(), ballot }))
+fn accept(gateway: &mut Solo<Tested>, ballot: Ballot) -> Sent<Tested> {
+    gateway.hears(0, Message::Accepted(Accepted { id: id(), ballot }));
+    gateway.hears(1, Message::Accepted(Accepted { id: id(), ballot }))
 }
 
-fn proposed(sent: &Sent<Actor>) -> Content {
-    let [(_, Msg::Accept(accept)), ..] = &sent[..] else { panic!("no proposal: {sent:?}") };
+fn proposed(sent: &Sent<Tested>) -> Content {
+    let [(_, Message::Accept(accept)), ..] = &sent[..] else { panic!("no proposal: {sent:?}") };
     accept.content.clone()
 }
 
 /// Makes a node refuse `ballot`, and returns the ballot of the gateway's next attempt.
-fn refuse(gateway: &mut Solo<Actor>, ballot: Ballot) -> Ballot {
-    gateway.hears(2, Msg::Refuse(Refuse { id: id(), ballot, promised: rival(ballot.n + 9) }));
+fn refuse(gateway: &mut Solo<Tested>, ballot: Ballot) -> Ballot {
+    gateway.hears(2, Message::Refuse(Refuse { id: id(), ballot, promised: rival(ballot.n + 9) }));
     let sent = gateway.fires(Timer::Backoff(0));
-    let [(_, Msg::Prepare(prepare)), ..] = &sent[..] else { panic!("no attempt: {sent:?}") };
+    let [(_, Message::Prepare(prepare)), ..] = &sent[..] else { panic!("no attempt: {sent:?}") };
     prepare.ballot
 }
 
@@ -123,11 +128,11 @@ fn a_batch_of_reads_takes_one_round_and_completes_a_write_that_is_half_done() {
     let reads = || invoke("k".into(), Op::of_batch(Batch::reading(vec!["write".into()])));
     let mut gateway = executing();
     gateway.hears(CLIENT, reads());
-    gateway.hears(0, Msg::Vote(vote(1)));
-    assert_eq!(gateway.hears(1, Msg::Vote(vote(1))), replies(r#""k" Some("old")"#));
+    gateway.hears(0, Message::Vote(vote(1)));
+    assert_eq!(gateway.hears(1, Message::Vote(vote(1))), replies(r#""k" Some("old")"#));
     let mut gateway = executing();
     gateway.hears(CLIENT, reads());
-    (0..3).for_each(|node| drop(gateway.hears(node, Msg::Vote(vote(node as u64)))));
+    (0..3).for_each(|node| drop(gateway.hears(node, Message::Vote(vote(node as u64)))));
     assert_eq!(proposed(&promise(&mut gateway, own(1), old(3), false)), old(3));
     assert_eq!(accept(&mut gateway, own(1)), replies(r#""k" Some("old")"#));
 }

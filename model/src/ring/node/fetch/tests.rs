@@ -31,33 +31,33 @@ fn many_keys() -> Vec<String> {
 }
 
 /// Sorts messages by receiver.
-fn sorted(mut sent: Vec<(usize, Msg)>) -> Vec<(usize, Msg)> {
+fn sorted(mut sent: Vec<(usize, Message)>) -> Vec<(usize, Message)> {
     sent.sort();
     sent
 }
 
-fn fetch(after: Option<&str>) -> Msg {
-    Msg::Fetch(Fetch { epoch: 2, span: CIRCLE, after: after.map(cursor) })
+fn fetch(after: Option<&str>) -> Message {
+    Message::Fetch(Fetch { epoch: 2, span: CIRCLE, after: after.map(cursor) })
 }
 
-fn fetch_of(span: Span) -> Msg {
-    Msg::Fetch(Fetch { epoch: 2, span, after: None })
+fn fetch_of(span: Span) -> Message {
+    Message::Fetch(Fetch { epoch: 2, span, after: None })
 }
 
 /// Returns a non-final page of fetched rows.
-fn part(after: Option<&str>, held: &[(&str, Register)]) -> Msg {
-    Msg::Rows(Rows { after: after.map(cursor), more: true, ..whole(held) })
+fn part(after: Option<&str>, held: &[(&str, Register)]) -> Message {
+    Message::Rows(Rows { after: after.map(cursor), more: true, ..whole(held) })
 }
 
-fn last_part(after: Option<&str>, held: &[(&str, Register)]) -> Msg {
-    Msg::Rows(Rows { after: after.map(cursor), ..whole(held) })
+fn last_part(after: Option<&str>, held: &[(&str, Register)]) -> Message {
+    Message::Rows(Rows { after: after.map(cursor), ..whole(held) })
 }
 
-fn nothing_in(span: Span) -> Msg {
-    Msg::Rows(Rows { span, ..whole(&[]) })
+fn nothing_in(span: Span) -> Message {
+    Message::Rows(Rows { span, ..whole(&[]) })
 }
 
-fn stabilized() -> (usize, Msg) {
+fn stabilized() -> (usize, Message) {
     (COUNCIL, report(Report::Stabilized { epoch: 2 }))
 }
 
@@ -159,8 +159,8 @@ fn a_newcomer_keeps_the_highest_ballot_and_votes_only_where_all_answers_have_vot
 fn a_newcomer_saves_the_highest_floors() {
     let mut node = newcomer();
     let floors = |n, version| Floors { ballot: ballot(n), version };
-    node.hears(0, Msg::Rows(Rows { floors: floors(2, 10), ..whole(&[]) }));
-    node.hears(1, Msg::Rows(Rows { floors: floors(1, 20), ..whole(&[]) }));
+    node.hears(0, Message::Rows(Rows { floors: floors(2, 10), ..whole(&[]) }));
+    node.hears(1, Message::Rows(Rows { floors: floors(1, 20), ..whole(&[]) }));
     node.restart();
     assert_eq!(saved(&node).floors, floors(2, 20));
 }
@@ -194,7 +194,7 @@ fn a_part_ends_at_its_number_of_registers() {
 fn a_part_ends_with_the_register_that_fills_it() {
     let held = three_keys().map(|key| (key, vote_of_size(1, PART_BYTES * 2 / 3)));
     let sent = start(usual(), 0, joint(2), &held).hears(3, fetch(None));
-    let [(3, Msg::Rows(part))] = &sent[..] else { panic!("the node gives no part") };
+    let [(3, Message::Rows(part))] = &sent[..] else { panic!("the node gives no part") };
     assert_eq!((part.rows.len(), part.more), (2, true));
 }
 
@@ -246,7 +246,7 @@ fn the_next_view_of_a_move_keeps_fetched_rows_and_drops_stale_ones() {
     ] {
         let mut node = start(usual().fetching(1), 3, stable(1), &[(b, vote(1)), (c, vote(1))]);
         node.hears(COUNCIL, install(&view));
-        node.hears(0, Msg::Rows(Rows { span: first, ..whole(&[(a, vote(1))]) }));
+        node.hears(0, Message::Rows(Rows { span: first, ..whole(&[(a, vote(1))]) }));
         node.hears(COUNCIL, install(&next));
         node.restart();
         assert_eq!([a, b, c].map(|key| stored(&node, key).is_some()), kept, "{next:?}");

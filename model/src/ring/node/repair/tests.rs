@@ -1,12 +1,12 @@
 use super::*;
 use crate::kv::Value;
-use crate::ring::{Content, Floors, Ring, RingState, Timeouts, View};
+use crate::ring::{ActorState, Content, Floors, Ring, Timeouts, View};
 use crate::store::MapStore;
 use crate::tests::{Sent, Solo};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-type Ours = RingActor<MapStore<Key, Row>>;
+type Ours = Actor<MapStore<Key, Row>>;
 
 const BYTES: usize = 100;
 
@@ -56,7 +56,7 @@ fn start(id: usize, view: View, held: impl IntoIterator<Item = (kv::Key, Registe
     for (key, register) in held {
         Node::plant(&mut store, &key, register);
     }
-    Solo::start(RingActor::Node(Node::new(16, Timeouts::default())), id, store)
+    Solo::start(Actor::Node(Node::new(16, Timeouts::default())), id, store)
 }
 
 /// Returns a register for each key, written in ballot 1, as in this module's message helpers.
@@ -74,37 +74,42 @@ fn slice(after: Option<&kv::Key>, upto: Option<&kv::Key>) -> Slice {
     Slice { after: after.map(cursor), upto: upto.map(cursor) }
 }
 
-fn compare(slice: &Slice, keys: &[kv::Key]) -> Msg {
+fn compare(slice: &Slice, keys: &[kv::Key]) -> Message {
     let mut digest = Digest::default();
     listed(keys).iter().for_each(|row| digest.add(row));
-    Msg::Compare(Compare { epoch: 1, slice: slice.clone(), digest })
+    Message::Compare(Compare { epoch: 1, slice: slice.clone(), digest })
 }
 
-fn compared(slice: &Slice, keys: Option<&[kv::Key]>, looked: Option<&kv::Key>) -> Msg {
+fn compared(slice: &Slice, keys: Option<&[kv::Key]>, looked: Option<&kv::Key>) -> Message {
     let (rows, looked) = (keys.map(listed), looked.map(cursor));
-    Msg::Compared(Compared { epoch: 1, slice: slice.clone(), rows, looked })
+    Message::Compared(Compared { epoch: 1, slice: slice.clone(), rows, looked })
 }
 
-fn want(keys: &[kv::Key], then: Option<&Slice>) -> Msg {
-    Msg::Want(Want { epoch: 1, keys: keys.to_vec(), then: then.cloned() })
+fn want(keys: &[kv::Key], then: Option<&Slice>) -> Message {
+    Message::Want(Want { epoch: 1, keys: keys.to_vec(), then: then.cloned() })
 }
 
-fn copies(keys: &[kv::Key], rest: &[kv::Key], then: Option<&Slice>) -> Msg {
+fn copies(keys: &[kv::Key], rest: &[kv::Key], then: Option<&Slice>) -> Message {
     let rows = written(keys).map(|(key, Register { accepted, voted, content, .. })| Copied {
         key,
         accepted,
         voted,
         content,
     });
-    Msg::Copies(Copies { epoch: 1, rows: rows.collect(), rest: rest.to_vec(), then: then.cloned() })
+    Message::Copies(Copies {
+        epoch: 1,
+        rows: rows.collect(),
+        rest: rest.to_vec(),
+        then: then.cloned(),
+    })
 }
 
-fn behind(key: &kv::Key) -> Msg {
-    Msg::Behind(Behind { epoch: 1, key: key.clone() })
+fn behind(key: &kv::Key) -> Message {
+    Message::Behind(Behind { epoch: 1, key: key.clone() })
 }
 
-fn state(node: &mut Solo<Ours>) -> &mut NodeState<MapStore<Key, Row>> {
-    let RingState::Node(state) = &mut node.state else { panic!("it runs") };
+fn state(node: &mut Solo<Ours>) -> &mut AcceptorState<MapStore<Key, Row>> {
+    let ActorState::Node(state) = &mut node.state else { panic!("it runs") };
     state
 }
 
@@ -115,7 +120,7 @@ fn held(node: &mut Solo<Ours>, key: &kv::Key) -> Register {
 /// Fires the repair timer of a node in a two-node ring, and returns the slice that it compares.
 fn next_slice(node: &mut Solo<Ours>) -> Slice {
     let sent = node.fires(Timer::Repair);
-    let [(_, Msg::Compare(compare))] = &sent[..] else { panic!("{sent:?}") };
+    let [(_, Message::Compare(compare))] = &sent[..] else { panic!("{sent:?}") };
     compare.slice.clone()
 }
 
@@ -141,7 +146,7 @@ fn round(net: &mut [Solo<Ours>], id: usize) -> (usize, usize) {
         let mut under_way: VecDeque<_> = from(id, net[id].fires(Timer::Repair)).collect();
         while let Some((src, dst, msg)) = under_way.pop_front() {
             messages += 1;
-            if let Msg::Copies(Copies { rows, .. }) = &msg {
+            if let Message::Copies(Copies { rows, .. }) = &msg {
                 largest = largest.max(rows.iter().map(|row| row.content.bytes()).sum());
             }
             under_way.extend(from(dst, net[dst].hears(src, msg)));
@@ -340,7 +345,7 @@ fn the_walk_waits_for_its_own_copies_and_not_for_those_that_reads_bring() {
 #[test]
 fn a_copy_sets_no_timer_where_rounds_are_turned_off() {
     let mut node = start(0, stable(2), []);
-    node.actor = RingActor::Node(Node::new(16, Timeouts { repair: None, ..Timeouts::default() }));
+    node.actor = Actor::Node(Node::new(16, Timeouts { repair: None, ..Timeouts::default() }));
     node.restart();
     node.hears(1, copies(&[name(0)], &[], None));
     assert_eq!(node.timer(&Timer::Repair), None);

@@ -5,10 +5,9 @@
 
 use super::StepOf;
 use crate::mutex::lock;
-use chainring_model::extension::Packet::Released;
 use chainring_model::ring::listing::At;
 use chainring_model::ring::msg::{Compared, Copies};
-use chainring_model::ring::{Msg, RepairCursor, Timer, View};
+use chainring_model::ring::{Message, RepairCursor, Timer, View};
 use chainring_runtime::driver::Event;
 use stateright::actor::{Command, Id};
 use std::collections::BTreeMap;
@@ -135,7 +134,7 @@ impl Progress {
             self.covered = None;
         }
         let asked = Vec::from_iter(step.out.iter().filter_map(|command| match command {
-            Command::Send(dst, Released(Msg::Compare(_) | Msg::Want(_))) => Some(*dst),
+            Command::Send(dst, Message::Compare(_) | Message::Want(_)) => Some(*dst),
             _ => None,
         }));
         match step.event {
@@ -145,10 +144,10 @@ impl Progress {
                     ranges.add(walk.from.as_ref(), walk.upto.as_ref());
                 }
             }
-            Event::Deliver { src, msg: Released(Msg::Compared(it)) } if it.epoch == view.epoch => {
+            Event::Deliver { src, msg: Message::Compared(it) } if it.epoch == view.epoch => {
                 self.on_compared(*src, it);
             }
-            Event::Deliver { msg: Released(Msg::Copies(Copies { rows, .. })), .. } => {
+            Event::Deliver { msg: Message::Copies(Copies { rows, .. }), .. } => {
                 self.open = self.open.saturating_sub(1);
                 if rows.iter().map(|row| row.content.bytes()).sum::<usize>() > MUCH_BYTES {
                     self.window = 0;

@@ -6,12 +6,10 @@
 //! All arcs are scanned once after startup. The tracked times are only hints: an error affects
 //! performance, but never a reply.
 
-use crate::node::ring::accepts;
 use crate::node::ring::machine::named;
-use chainring_model::extension::Packet;
 use chainring_model::kv::{self, Value};
 use chainring_model::ring::place::position;
-use chainring_model::ring::{Content, Key, Msg, Row, View};
+use chainring_model::ring::{Content, Key, Message, Row, View};
 use chainring_model::store::Store;
 use stateright::actor::Id;
 use std::ops::Bound;
@@ -56,13 +54,13 @@ struct Arcs {
 }
 
 /// Returns the key and expiry time of each expiring value that `msg` carries to a replica.
-pub(super) fn brought(msg: &Packet<Msg>) -> impl Iterator<Item = (&kv::Key, i64)> {
-    let copies = match msg.released() {
-        Some(Msg::Rows(fetched)) => &fetched.rows[..],
-        Some(Msg::Copies(repaired)) => &repaired.rows[..],
+pub(super) fn brought(msg: &Message) -> impl Iterator<Item = (&kv::Key, i64)> {
+    let copies = match msg {
+        Message::Rows(fetched) => &fetched.rows[..],
+        Message::Copies(repaired) => &repaired.rows[..],
         _ => &[],
     };
-    let accepted = accepts(msg).iter().map(|accept| (&accept.key, &accept.content));
+    let accepted = msg.proposals().iter().map(|accept| (&accept.key, &accept.content));
     let all = accepted.chain(copies.iter().map(|copy| (&copy.key, &copy.content)));
     all.filter_map(|(key, content)| Some((key, content.value.as_ref()?.deadline()?)))
 }
@@ -89,7 +87,7 @@ impl Deadlines {
         id: Id,
         view: &View,
         store: &impl Store<Key, Row>,
-        msg: Option<&Packet<Msg>>,
+        msg: Option<&Message>,
     ) {
         let mut arcs = self.arcs();
         for (key, deadline) in msg.into_iter().flat_map(brought) {
@@ -200,8 +198,8 @@ mod tests {
         plant(&mut store, "new", Some(20));
         let (accepted, content) = (Default::default(), content(Some(20)));
         let rows = vec![Copied { key: "new".into(), accepted, voted: true, content }];
-        let copies = Msg::Copies(Copies { epoch: 1, rows, rest: Vec::new(), then: None });
-        deadlines.observe(id, &view, &store, Some(&Packet::Released(copies)));
+        let copies = Message::Copies(Copies { epoch: 1, rows, rest: Vec::new(), then: None });
+        deadlines.observe(id, &view, &store, Some(&copies));
         assert_eq!(due(&store, 21), 1);
         assert_eq!(due(&store, 100 + GRACE), 2001, "what is still there is found again");
     }

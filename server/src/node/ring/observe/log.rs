@@ -10,11 +10,10 @@
 
 use super::{StepOf, received};
 use chainring_commands::{Answer, Answers, register};
-use chainring_model::extension::Packet::Released;
-use chainring_model::grouping::Single;
+use chainring_model::internal::KeyStep;
 use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal};
 use chainring_model::ring::msg::{Accept, Invoke, Prepare, Promise, Read, Return, Vote};
-use chainring_model::ring::{Ballot, Content, Msg};
+use chainring_model::ring::{Ballot, Content, Message};
 use chainring_runtime::driver::Event;
 use stateright::actor::Command;
 use std::collections::HashMap;
@@ -41,12 +40,12 @@ impl ObserverState {
             return;
         }
         for msg in received(step) {
-            if let Msg::Invoke(Invoke { id, key, op }) = msg {
+            if let Message::Invoke(Invoke { id, key, op }) = msg {
                 self.invoked.insert(id.lane, (id.seq, key, op));
             }
         }
         for command in step.out {
-            let Command::Send(_, Released(Msg::Return(Return { id, outcome }))) = command else {
+            let Command::Send(_, Message::Return(Return { id, outcome })) = command else {
                 continue;
             };
             let Some((seq, key, op)) = self.invoked.remove(&id.lane) else { continue };
@@ -67,13 +66,13 @@ impl ObserverState {
             _ => None,
         });
         // Reads and promises change no content, so the state after the step serves as well.
-        let singles = Single::split(step.state, Some(msg), sent);
+        let singles = KeyStep::split(step.state, Some(msg), sent);
         // A group of another epoch gets one answer for all its keys.
         let mut all_answers = singles.iter().flat_map(|it| &it.sent).map(|(_, answer)| answer);
-        let of_epoch = all_answers.find(|it| matches!(it, Msg::Views(_)));
-        for Single { received, sent } in &singles {
+        let of_epoch = all_answers.find(|it| matches!(it, Message::Views(_)));
+        for KeyStep { received, sent } in &singles {
             let mut answers = sent.iter().map(|(_, answer)| answer);
-            let answer = answers.rfind(|it| !matches!(it, Msg::Outbid(_))).or(of_epoch);
+            let answer = answers.rfind(|it| !matches!(it, Message::Outbid(_))).or(of_epoch);
             if let Some(msg) = received {
                 self.answered(step.id.into(), msg, answer);
             }
@@ -81,10 +80,10 @@ impl ObserverState {
     }
 
     /// Logs a replica's answer to the message of one key.
-    fn answered(&mut self, replica: usize, msg: &Msg, answer: Option<&Msg>) {
-        let (Msg::Read(Read { id, key, .. })
-        | Msg::Prepare(Prepare { id, key, .. })
-        | Msg::Accept(Accept { id, key, .. })) = msg
+    fn answered(&mut self, replica: usize, msg: &Message, answer: Option<&Message>) {
+        let (Message::Read(Read { id, key, .. })
+        | Message::Prepare(Prepare { id, key, .. })
+        | Message::Accept(Accept { id, key, .. })) = msg
         else {
             return;
         };
@@ -95,12 +94,17 @@ impl ObserverState {
             tracing::debug!(target: TARGET, replica, op = ?id, ?key, "{what} success");
         };
         match (msg, answer) {
-            (Msg::Read(_), Some(Msg::Vote(Vote { value: Some(_), .. }))) => done("read"),
-            (Msg::Read(_), Some(Msg::Vote(Vote { value: None, .. }))) => fail("read", "absent"),
-            (_, Some(Msg::Promise(Promise { ballot, content, .. }))) => {
+            (Message::Read(_), Some(Message::Vote(Vote { value: Some(_), .. }))) => done("read"),
+            (Message::Read(_), Some(Message::Vote(Vote { value: None, .. }))) => {
+                fail("read", "absent")
+            }
+            (_, Some(Message::Promise(Promise { ballot, content, .. }))) => {
                 self.promised(*ballot, content);
             }
-            (Msg::Accept(Accept { ballot, content, rider, .. }), Some(Msg::Accepted(_))) => {
+            (
+                Message::Accept(Accept { ballot, content, rider, .. }),
+                Some(Message::Accepted(_)),
+            ) => {
                 let existed = self.existed.remove(ballot);
                 if let Some(rider) = rider {
                     self.promised(*rider, content);
@@ -115,7 +119,7 @@ impl ObserverState {
                     (false, _, Some(_)) => fail("operation", "unchanged"),
                 }
             }
-            (_, Some(Msg::Refuse(_))) => fail("operation", "a higher ballot was promised"),
+            (_, Some(Message::Refuse(_))) => fail("operation", "a higher ballot was promised"),
             (_, Some(_)) => fail("operation", "another epoch"),
             (_, None) => fail("operation", "not a replica of this key, or still fetching it"),
         }

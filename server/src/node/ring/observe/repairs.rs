@@ -5,12 +5,11 @@
 
 use super::StepOf;
 use crate::node::protocol::StoreOf;
-use crate::node::ring::{RingProtocol, accepts};
-use chainring_model::extension::Packet::Released;
+use crate::node::ring::RingProtocol;
 use chainring_model::kv::Key;
 use chainring_model::ring::msg::{Accept, Compared, Copies, Want};
 use chainring_model::ring::place::position;
-use chainring_model::ring::{Ballot, Content, Msg, NodeState, Timer};
+use chainring_model::ring::{AcceptorState, Ballot, Content, Message, Timer};
 use chainring_runtime::driver::Event;
 use stateright::actor::{Command, Id};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -52,7 +51,7 @@ impl Round {
     pub(super) fn observe(
         &mut self,
         step: &StepOf<'_>,
-        node: &NodeState<StoreOf<RingProtocol>>,
+        node: &AcceptorState<StoreOf<RingProtocol>>,
         results: &mut Repairs,
     ) {
         match step.event {
@@ -64,7 +63,7 @@ impl Round {
                     *self = Round { began, earlier, ..Round::default() };
                 }
             }
-            Event::Deliver { src, msg: Released(Msg::Compared(Compared { rows, .. })) } => {
+            Event::Deliver { src, msg: Message::Compared(Compared { rows, .. }) } => {
                 *self.asked.entry(*src).or_default() -= 1;
                 // The replica does not fetch an absent key whose ballot is at or below the ballot
                 // up to which it has purged tombstones. Count such a key as missing anyway.
@@ -78,14 +77,14 @@ impl Round {
                     }
                 }
             }
-            Event::Deliver { msg: Released(Msg::Copies(Copies { rows, .. })), .. } => {
+            Event::Deliver { msg: Message::Copies(Copies { rows, .. }), .. } => {
                 results.copied += rows.len() as u64;
                 for row in rows {
                     self.remove_if_stored(node, &row.key, row.accepted, &row.content);
                 }
             }
-            Event::Deliver { msg, .. } if self.misses_keys() && !accepts(msg).is_empty() => {
-                for Accept { key, ballot, content, .. } in accepts(msg) {
+            Event::Deliver { msg, .. } if self.misses_keys() && !msg.proposals().is_empty() => {
+                for Accept { key, ballot, content, .. } in msg.proposals() {
                     self.remove_if_stored(node, key, *ballot, content);
                 }
             }
@@ -93,10 +92,10 @@ impl Round {
         }
         for command in step.out {
             match command {
-                Command::Send(dst, Released(Msg::Compare(_))) => {
+                Command::Send(dst, Message::Compare(_)) => {
                     *self.asked.entry(*dst).or_default() += 1;
                 }
-                Command::Send(_, Released(Msg::Want(Want { keys, .. }))) => {
+                Command::Send(_, Message::Want(Want { keys, .. })) => {
                     keys.iter().for_each(|key| self.add(key));
                 }
                 _ => {}
@@ -121,7 +120,7 @@ impl Round {
     /// A purge between a `Want` and its answer can raise the floor above it.
     fn remove_if_stored(
         &mut self,
-        node: &NodeState<StoreOf<RingProtocol>>,
+        node: &AcceptorState<StoreOf<RingProtocol>>,
         key: &Key,
         ballot: Ballot,
         content: &Content,
@@ -161,30 +160,26 @@ mod tests {
         let (id, src, key) = (Id::from(0), Id::from(1), Key::from("k"));
         let mut store = StoreOf::<RingProtocol>::in_memory();
         Node::init(&mut store, View::stable(1, Ring::of([id, src])));
-        let mut node = Node::new(16, Default::default()).rescue(id, store).unwrap();
+        let mut node = Node::new(16, Default::default()).rescued(id, store).unwrap();
         let accepted = Ballot { epoch: 1, n: 1, ..Ballot::default() };
         node.floors = Floors { ballot: accepted, version: 0 };
         node.walk.upto = Some((1, key.clone()));
         let (mut round, mut results) = (Round::default(), Repairs::default());
-        let mut behind = |node: &NodeState<_>, event: Event<_>| {
-            let state = chainring_model::ring::RingState::Stopped.into();
+        let mut behind = |node: &AcceptorState<_>, event: Event<_>| {
+            let state = chainring_model::ring::ActorState::Stopped.into();
             let step = StepOf { id, now: Duration::ZERO, event: &event, state: &state, out: &[] };
             round.observe(&step, node, &mut results);
             results.behind
         };
         let rows = Some(vec![Listed { key: key.clone(), accepted, is_live: true }]);
-        let msg = Released(Msg::Compared(Compared {
-            epoch: 1,
-            slice: Slice::default(),
-            rows,
-            looked: None,
-        }));
+        let msg =
+            Message::Compared(Compared { epoch: 1, slice: Slice::default(), rows, looked: None });
         assert_eq!(behind(&node, Event::Deliver { src, msg }), 1);
 
         let content = Content { value: Some("v".into()), ..Content::default() };
         let rows =
             vec![Copied { key: key.clone(), accepted, voted: true, content: content.clone() }];
-        let msg = Released(Msg::Copies(Copies { epoch: 1, rows, rest: Vec::new(), then: None }));
+        let msg = Message::Copies(Copies { epoch: 1, rows, rest: Vec::new(), then: None });
         assert_eq!(behind(&node, Event::Deliver { src, msg: msg.clone() }), 1, "it was refused");
         assert_eq!(behind(&node, Event::Timeout { timer: Timer::Repair }), 1, "a new round");
 

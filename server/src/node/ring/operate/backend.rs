@@ -12,9 +12,8 @@ use crate::tasks::SpawnBoxed;
 use chainring_commands::Level;
 use chainring_commands::limits::Limits;
 use chainring_commands::shard_map::Base;
-use chainring_model::extension::Packet::Released;
 use chainring_model::kv::Key;
-use chainring_model::ring::encoding::Message;
+use chainring_model::ring::Message;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt};
 use std::collections::BTreeMap;
@@ -62,7 +61,7 @@ async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Executor) {
         while let Some(found) = node.now().and_then(|now| deadlines.ask(now)) {
             // Wake the replica, because the search for expired keys runs only after one of its
             // steps.
-            node.clients[0].send(node.node.replica(), Released(Message::Wake.encode()));
+            node.clients[0].send(node.node.replica(), Message::Wake);
             let Ok(Ok((keys, has_more))) = timeout(POLL_INTERVAL, found).await else { break };
             let delete = async |(db, name): (u8, Key)| _ = ring.expire(db, &name).await;
             stream::iter(keys).for_each_concurrent(CONCURRENCY, delete).await;

@@ -6,7 +6,7 @@ use crate::node::operate::{Context, Notice};
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
 use crate::node::ring::observe::Status;
-use chainring_model::extension::{Extension, Packet};
+use chainring_model::ring::Message;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
@@ -33,7 +33,7 @@ pub(super) async fn run(node: &Context<RingProtocol>) {
         if compares(node)
             && status.catch_up.progress().is_next_due(widest, misses_keys, Instant::now())
         {
-            client.send(node.node.replica(), Packet::Extension(Extension::CompareNow));
+            client.send(node.node.replica(), Message::CompareNow);
         }
         if status.catch_up.progress().unfinished().is_some() {
             _ = timeout(INTERVAL, status.catch_up.changed()).await;

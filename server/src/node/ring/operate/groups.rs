@@ -10,8 +10,8 @@ use crate::node::ring::observe::log_outcome;
 use crate::node::ring::{RingProtocol, machine};
 use crate::node::session::batches::Runs;
 use crate::resp::LARGE;
-use chainring_model::extension::{Extension, Packet};
 use chainring_model::kv::{Key, Op, OpId, Outcome};
+use chainring_model::ring::Message;
 use chainring_model::ring::group::{
     GroupRead, MAX_KEYS, MAX_VALUE_BYTES, ReadKeys, Verdict, Votes,
 };
@@ -216,6 +216,6 @@ impl Groups {
 
 fn send(node: &Context<RingProtocol>, requests: Vec<(Id, ReadKeys)>) {
     for (replica, request) in requests {
-        node.clients[0].send(replica, Packet::Extension(Extension::ReadKeys(request)));
+        node.clients[0].send(replica, Message::ReadKeys(request));
     }
 }

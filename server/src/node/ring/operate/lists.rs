@@ -13,12 +13,11 @@ use crate::node::ring::RingProtocol;
 use crate::node::session::client::ListQuery;
 use crate::resp::{Position, Stored};
 use chainring_model::chain::Reads;
-use chainring_model::extension::Packet::{self, Released};
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
 use chainring_model::ring::listing::{At, Found, Page, merge};
 use chainring_model::ring::msg::Scan;
 use chainring_model::ring::place::position;
-use chainring_model::ring::{Msg, View};
+use chainring_model::ring::{Message, View};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use stateright::actor::Id;
 use std::collections::{BTreeMap, HashMap};
@@ -78,7 +77,7 @@ impl ListQuery<RingProtocol> for Merge<'_> {
     /// The merged keys, and the earliest expiry time reported for each.
     type Answer = (Found, HashMap<Key, i64>);
 
-    fn ask(&mut self, ticket: u64) -> Vec<(Id, Packet<Msg>)> {
+    fn ask(&mut self, ticket: u64) -> Vec<(Id, Message)> {
         let Some(view) = self.gateway.view() else { return Vec::new() };
         if self.view.as_ref().is_none_or(|asked| asked.epoch != view.epoch) {
             self.answers.clear();
@@ -91,7 +90,7 @@ impl ListQuery<RingProtocol> for Merge<'_> {
         let missing = members.into_iter().filter(|id| !self.answers.contains_key(id));
         let asked = missing.map(|id| {
             let after = after.clone();
-            (id, Released(Msg::Scan(Scan { epoch, ticket, after, limit })))
+            (id, Message::Scan(Scan { epoch, ticket, after, limit }))
         });
         let asked = asked.collect();
         self.view = Some(view);

@@ -8,10 +8,9 @@ use crate::node::observe::ActorStatus;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
-use chainring_model::extension::Packet::Released;
 use chainring_model::membership::msg::{Gossip, Tell};
 use chainring_model::membership::{self, Entry, GossipKind, Rumour, Status};
-use chainring_model::ring::Msg;
+use chainring_model::ring::Message;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -30,7 +29,7 @@ pub(super) async fn report(node: &Context<RingProtocol>) {
                 let entry = Entry { status: Status::Dead, ..Entry::expected(replica) };
                 let say = GossipKind::Tell(Tell { rows: vec![Rumour { member: replica, entry }] });
                 let gossip = membership::Msg::Gossip(Gossip { say, news: Vec::new() });
-                node.clients[0].send(detector.config.id, Released(Msg::Members(gossip)));
+                node.clients[0].send(detector.config.id, Message::Members(gossip));
             }
         }
     }

@@ -6,8 +6,8 @@
 use super::groups::KeyBatch;
 use crate::node::operate::Context;
 use crate::node::ring::RingProtocol;
-use chainring_model::extension::{Extension, Packet};
 use chainring_model::kv::{OpId, Outcome, Refusal};
+use chainring_model::ring::Message;
 use chainring_model::ring::group::MAX_KEYS;
 use chainring_model::ring::msg::Invoke;
 use futures_util::future::{BoxFuture, FutureExt};
@@ -100,7 +100,7 @@ impl Writes {
             op: it.op.clone(),
         };
         let outcomes = self.node.clients[0].invoke_group(slots, |ids| {
-            Packet::Extension(Extension::InvokeKeys(ids.iter().zip(group).map(invoke).collect()))
+            Message::InvokeKeys(ids.iter().zip(group).map(invoke).collect())
         })?;
         if let Some(gateway) = self.node.gateway(0) {
             gateway.update(|status| status.keys_written_in_groups += group.len() as u64);

@@ -1,6 +1,6 @@
 use super::*;
 use chainring_model::ring::msg::Compare;
-use chainring_model::ring::{Digest, Ring, RingState, Slice};
+use chainring_model::ring::{ActorState, Digest, Ring, Slice};
 
 const HALF: u64 = u64::MAX / 2;
 
@@ -29,14 +29,14 @@ impl Replica {
         let walk = RepairCursor { from, upto, ..RepairCursor::default() };
         let epoch = self.view.epoch;
         let compare = Compare { epoch, slice: slice.clone(), digest: Digest::default() };
-        let ask = |dst: usize| Command::Send(dst.into(), Released(Msg::Compare(compare.clone())));
+        let ask = |dst: usize| Command::Send(dst.into(), Message::Compare(compare.clone()));
         let mut steps = vec![(Event::Timeout { timer: Timer::Repair }, vec![ask(1), ask(2)])];
         for src in answering {
             let answer = Compared { epoch, slice: slice.clone(), rows: None, looked: None };
-            let msg = Released(Msg::Compared(answer));
+            let msg = Message::Compared(answer);
             steps.push((Event::Deliver { src: (*src).into(), msg }, Vec::new()));
         }
-        let state = RingState::Stopped.into();
+        let state = ActorState::Stopped.into();
         for (event, out) in &steps {
             let step = StepOf { id: 0.into(), now: Duration::ZERO, event, state: &state, out };
             assert!(self.progress.observe(&step, &self.view, &walk));

@@ -1,20 +1,14 @@
-//! Makes gateways that race for an absent key start from the same version.
+//! Holds the promises of an absent key until all replicas have answered, as the nodes of 0.1.10 did,
+//! and gives the gateway the highest version first. `ring/gateway/absent.rs` says why.
 //!
-//! A replica shows an absent key at its own version floor, which purges of other keys raise. A
-//! gateway takes the highest version of its quorum. Two gateways with different quorums can so
-//! start far apart, and the loser cannot tell that distance from a purge of its own write: its
-//! outcome is unknown. A promise fixes the replica's version of the key, so the highest of *all*
-//! replicas is the same for both.
-//!
-//! A node therefore holds the promises for an absent key until all replicas have answered, and
-//! gives its gateway the highest first. It does not wait for a replica that is dead or distant.
 //! In a group the first promise passes, since the gateway may wait for it before it asks further.
 //! This only delays and reorders messages, so safety does not depend on it.
 
-use super::group::KeyPromise;
-use super::place::position;
-use super::{Ballot, Content, Msg, Pending, Phase, RingState, View};
+use super::{Msg, RingState};
 use crate::kv::OpId;
+use crate::ring::group::KeyPromise;
+use crate::ring::place::position;
+use crate::ring::{Ballot, Content, Pending, Phase, View};
 use stateright::actor::Id;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -2,15 +2,19 @@
 
 use super::*;
 use crate::kv::{Op, OpId, Outcome};
+use crate::release::Release;
+use crate::ring::group::MAX_KEYS;
 use crate::ring::group::{KeyPrepare, KeyPromise, MAX_VALUE_BYTES, PromiseKeys};
 use crate::ring::msg::{Accept, Accepted, Invoke, Prepare, Refuse, Return};
 use crate::ring::place::position;
+use crate::ring::{ActorState, Node, Timer};
 use crate::ring::{Ballot, Content, Register, Ring, Timeouts, View};
 use crate::store::MapStore;
 use crate::tests::{Sent, Solo};
+use stateright::actor::{Actor as _, Command};
 
 pub type Disk = MapStore<Key, Row>;
-pub type Lone = Solo<Grouping<Disk>>;
+pub type Lone = Solo<Actor<Disk>>;
 
 pub const GATEWAY: usize = 4;
 pub const CLIENT: usize = 5;
@@ -37,32 +41,42 @@ pub fn prepare(key: usize, n: u64) -> Prepare {
     Prepare { id: id(key), key: KEYS[key].into(), ballot: ballot(n) }
 }
 
-/// Starts node 0, which has these registers.
+/// Starts node 0, which has these registers, and has just learned that it may use groups.
 pub fn node(held: &[(usize, Register)]) -> Lone {
+    node_at(GROUPS, held)
+}
+
+pub fn node_at(level: u32, held: &[(usize, Register)]) -> Lone {
     let mut store = Disk::default();
     Node::init(&mut store, view());
     held.iter().for_each(|(key, it)| Node::plant(&mut store, &KEYS[*key].into(), it.clone()));
-    let actor = RingActor::Node(Node::new(16, Timeouts::default()).rewriting(CLIENT.into()));
-    Solo::start(Grouping { actor, own: 0.into(), without: None }, 0, store)
+    let actor = Actor::Node(Node::new(16, Timeouts::default()).rewriting(CLIENT.into()));
+    let mut node = Solo::start(actor, 0, store);
+    node.hears(CLIENT, Message::Level(level));
+    node
 }
 
 /// Starts a gateway on the node of the replica `own`, and has it create `x` and `y`. Their
 /// ballots are 1 and 2.
-pub fn writing(own: usize, view: View) -> (Lone, Sent<Grouping<Disk>>) {
-    let mut store = Disk::default();
-    Gateway::init(&mut store, view);
-    let timeouts = Timeouts { keep: None, ..Timeouts::default() };
-    let actor = RingActor::Gateway(Gateway::new(vec![CLIENT.into()], 16, timeouts));
-    let mut gateway =
-        Solo::start(Grouping { actor, own: own.into(), without: None }, GATEWAY, store);
+pub fn writing(own: usize, view: View) -> (Lone, Sent<Actor<Disk>>) {
+    let mut gateway = gateway(own, view, Gateway::awaiting_only_a_quorum);
+    gateway.hears(CLIENT, Message::Level(GROUPS));
     let sent = gateway.hears(CLIENT, invokes());
     (gateway, sent)
 }
 
-pub fn invokes() -> Packet<Msg> {
+pub fn gateway(own: usize, view: View, change: fn(Gateway<Disk>) -> Gateway<Disk>) -> Lone {
+    let mut store = Disk::default();
+    Gateway::init(&mut store, view);
+    let timeouts = Timeouts { keep: None, ..Timeouts::default() };
+    let actor = Gateway::new(vec![CLIENT.into()], 16, timeouts).beside(own.into());
+    Solo::start(Actor::Gateway(change(actor)), GATEWAY, store)
+}
+
+pub fn invokes() -> Message {
     let invoke =
         |key: usize| Invoke { id: id(key), key: KEYS[key].into(), op: Op::Create("w".into()) };
-    Packet::Extension(Extension::InvokeKeys(vec![invoke(0), invoke(1)]))
+    Message::InvokeKeys(vec![invoke(0), invoke(1)])
 }
 
 /// Returns the promise to [`writing`] for a key whose register has accepted this ballot, if any.
@@ -71,16 +85,16 @@ pub fn promise(key: usize, accepted: Option<u64>, content: Option<Content>) -> K
     KeyPromise { id: id(key), ballot: ballot(key as u64 + 1), accepted, voted: false, content }
 }
 
-pub fn promises(promises: Vec<KeyPromise>, is_synced: bool) -> Packet<Msg> {
-    Packet::Extension(Extension::PromiseKeys(PromiseKeys { promises, is_synced, delayed: vec![] }))
+pub fn promises(promises: Vec<KeyPromise>, is_synced: bool) -> Message {
+    Message::PromiseKeys(PromiseKeys { promises, is_synced, delayed: vec![] })
 }
 
-fn prepares(known: &[(usize, Option<Ballot>)]) -> Packet<Msg> {
+fn prepares(known: &[(usize, Option<Ballot>)]) -> Message {
     let part = |&(key, known)| KeyPrepare { prepare: prepare(key, key as u64 + 1), known };
-    Packet::Extension(Extension::PrepareKeys(known.iter().map(part).collect()))
+    Message::PrepareKeys(known.iter().map(part).collect())
 }
 
-fn to<const N: usize>(replicas: [usize; N], msg: Packet<Msg>) -> Sent<Grouping<Disk>> {
+fn to<const N: usize>(replicas: [usize; N], msg: Message) -> Sent<Actor<Disk>> {
     replicas.map(|replica| (replica, msg.clone())).into()
 }
 
@@ -113,13 +127,13 @@ fn a_group_is_written_on_the_contents_of_the_gateways_own_replica() {
         rider: None,
     };
     let accepts = [(0, content(1)), (1, created)].map(accept).into();
-    assert_eq!(sent, to([0, 1, 2], Packet::Extension(Extension::AcceptKeys(accepts))));
+    assert_eq!(sent, to([0, 1, 2], Message::AcceptKeys(accepts)));
 
     let votes = vec![Accepted { id: id(1), ballot: ballot(2) }];
-    let votes = Packet::Extension(Extension::AcceptedKeys(votes));
+    let votes = Message::AcceptedKeys(votes);
     assert_eq!(gateway.hears(1, votes.clone()), []);
-    let done = Msg::Return(Return { id: id(1), outcome: Outcome::Done });
-    assert_eq!(gateway.hears(2, votes), [(CLIENT, Packet::Released(done))]);
+    let done = Message::Return(Return { id: id(1), outcome: Outcome::Done });
+    assert_eq!(gateway.hears(2, votes), [(CLIENT, done)]);
     assert!(
         gateway.timer(&Timer::Resend(0)).is_some() && gateway.timer(&Timer::Resend(1)).is_none()
     );
@@ -130,7 +144,7 @@ fn the_others_are_asked_once_when_the_own_disk_delays_a_promise() {
     let (mut gateway, late) = (writing(0, view()).0, promise(0, Some(0), Some(content(1))));
     let delayed = vec![(id(0), ballot(1)), (id(1), ballot(9))];
     let notice = PromiseKeys { promises: Vec::new(), is_synced: true, delayed };
-    let notice = Packet::Extension(Extension::PromiseKeys(notice));
+    let notice = Message::PromiseKeys(notice);
     assert!(gateway.ignores(1, notice.clone()));
     assert_eq!(gateway.hears(0, notice), to([1, 2], prepares(&[(0, None)])));
     assert_eq!(gateway.hears(0, promises(vec![late], false)), []);
@@ -139,33 +153,32 @@ fn the_others_are_asked_once_when_the_own_disk_delays_a_promise() {
 
 #[test]
 fn a_large_content_travels_alone() {
-    let (mut gateway, single) =
-        (writing(0, view()).0, Packet::Released(Msg::Prepare(prepare(0, 1))));
+    let (mut gateway, single) = (writing(0, view()).0, Message::Prepare(prepare(0, 1)));
     assert_eq!(
         gateway.hears(0, promises(vec![promise(0, Some(0), None)], true)),
         to([0, 1, 2], single)
     );
     let large = promise(0, Some(0), Some(content(MAX_VALUE_BYTES + 1)));
-    gateway.hears(0, Packet::Released(Msg::Promise(large.into_promise(Content::default))));
+    gateway.hears(0, Message::Promise(large.into_promise(Content::default)));
     let sent = gateway.hears(1, promises(vec![promise(0, Some(0), None)], true));
-    assert!(matches!(&sent[..], [(0, Packet::Released(Msg::Accept(_))), _, _]), "{sent:?}");
+    assert!(matches!(&sent[..], [(0, Message::Accept(_)), _, _]), "{sent:?}");
 }
 
 #[test]
 fn a_group_of_too_many_keys_is_ignored() {
     for (keys, is_ignored) in [(MAX_KEYS, false), (MAX_KEYS + 1, true)] {
         let all = vec![KeyPrepare { prepare: prepare(0, 1), known: None }; keys];
-        let msg = Packet::Extension(Extension::PrepareKeys(all));
+        let msg = Message::PrepareKeys(all);
         assert_eq!(node(&[]).ignores(GATEWAY, msg), is_ignored);
         let (promises, delayed) =
             (vec![promise(1, None, None); 2], vec![(id(0), ballot(1)); keys - 2]);
-        let msg = Extension::PromiseKeys(PromiseKeys { promises, is_synced: true, delayed });
-        assert_eq!(writing(0, view()).0.ignores(0, Packet::Extension(msg)), is_ignored);
+        let msg = Message::PromiseKeys(PromiseKeys { promises, is_synced: true, delayed });
+        assert_eq!(writing(0, view()).0.ignores(0, msg), is_ignored);
     }
 }
 
 #[test]
-fn the_wrapped_actor_keeps_its_timers() {
+fn a_step_adds_to_the_commands_that_it_is_given() {
     let Solo { actor, disk, .. } = node(&[]);
     assert!(actor.waits_for_company(&Timer::Follow) && !actor.waits_for_company(&Timer::Sweep));
     let mut out = Out::new();
@@ -184,8 +197,8 @@ fn a_gateway_skips_the_ballots_of_a_refusal_that_comes_after_its_operation() {
     let mut gateway = writing(0, view()).0;
     for (refused, next) in [(500, 500), (400, 500), (u64::MAX, 500)] {
         let refuse = Refuse { id: id(2), ballot: ballot(1), promised: ballot(refused) };
-        assert_eq!(gateway.hears(2, Packet::Released(Msg::Refuse(refuse))), []);
-        assert!(matches!(&gateway.state.ring, RingState::Gateway(state) if state.n == next));
+        assert_eq!(gateway.hears(2, Message::Refuse(refuse)), []);
+        assert!(matches!(&gateway.state, ActorState::Gateway(state) if state.n == next));
     }
 }
 
@@ -207,4 +220,26 @@ fn a_step_keeps_a_state_that_it_owns() {
     lone.actor.on_msg(0.into(), &mut state, GATEWAY.into(), msg.clone(), &mut Out::new());
     lone.hears(GATEWAY, msg);
     assert_eq!(*state, lone.state);
+}
+
+#[test]
+fn below_the_level_of_groups_their_keys_go_alone() {
+    let mut gateway = gateway(0, view(), |it| it);
+    gateway.hears(CLIENT, Message::Level(GROUPS - 1));
+    assert!(gateway.ignores(CLIENT, Message::Level(1)), "the level only grows");
+    let sent = gateway.hears(CLIENT, invokes());
+    assert!(sent.len() == 6 && sent.iter().all(|(_, msg)| matches!(msg, Message::Prepare(_))));
+}
+
+#[test]
+fn a_message_has_no_more_keys_than_a_group_may() {
+    let mut votes = Outgoing::new();
+    (0..=MAX_KEYS).for_each(|_| votes.push(0.into(), Accepted { id: id(0), ballot: ballot(1) }));
+    let mut out = Out::<Actor<Disk>>::new();
+    votes.send(Message::AcceptedKeys, &mut out);
+    let sizes = out.iter().map(|command| match command {
+        Command::Send(_, Message::AcceptedKeys(votes)) => votes.len(),
+        _ => 0,
+    });
+    assert!(sizes.eq([MAX_KEYS, 1]));
 }

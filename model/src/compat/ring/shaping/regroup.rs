@@ -115,7 +115,7 @@ impl HeldPromises {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grouping::tests::promise;
+    use crate::ring::gateway::groups::tests::promise;
 
     #[test]
     fn a_full_group_takes_no_more_keys() {

@@ -4,132 +4,137 @@
 //! replica's node first asks only that replica, which answers within the same turn of the node's
 //! loop. It then names that replica's ballot to the others, and they leave an equal content out.
 //! It does not wait for its own disk: if that delays a promise, it asks the others for contents.
+//!
+//! Below the feature level [`GROUPS`] some replicas cannot decode a group, so its keys go alone.
 
-use super::Grouping;
-use super::packing::Outgoing;
-use crate::extension::Extension;
+use super::{Gateway, Pending, Phase, ProposerState, absent};
 use crate::kv::OpId;
 use crate::mechanism::Mechanisms;
-use crate::ring::bounds::is_believable;
 use crate::ring::group::{KeyPrepare, PromiseKeys};
-use crate::ring::msg::{Accepted, Invoke, Prepare, Refuse};
+use crate::ring::msg::{Accepted, Invoke, Prepare};
+use crate::ring::packing::{Outgoing, pass_on};
 use crate::ring::place::position;
-use crate::ring::{
-    Ballot, Content, Gateway, GatewayState, Key, Msg, Pending, Phase, RingActor, Row,
-};
+use crate::ring::wire::GROUPS;
+use crate::ring::{Actor, Ballot, Content, Key, Message, Row};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
-    /// Starts a group's writes. `own` is the replica on this node. In a joint view it may be
-    /// fetching, and so all replicas are asked at once.
+    /// Notes the feature level that the gateway's process has stored.
+    pub(super) fn on_level(&self, state: &mut Cow<'_, ProposerState<S>>, level: u32) {
+        if state.level < level {
+            state.to_mut().level = level;
+        }
+    }
+
+    /// Starts a group's writes. In a joint view the replica on this node may be fetching, and so all
+    /// replicas are asked at once.
     pub(super) fn on_invoke_keys(
         &self,
-        (id, own): (Id, Id),
-        state: &mut Cow<'_, GatewayState<S>>,
+        id: Id,
+        state: &mut Cow<'_, ProposerState<S>>,
         src: Id,
         invokes: Vec<Invoke>,
-        out: &mut Out<Grouping<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
-        let (mut singles, mut prepares) = (Out::new(), Outgoing::new());
+        let mut singles = Out::new();
+        let mut prepares = Outgoing::new();
         for invoke in invokes {
-            self.on_msg(id, state, src, Msg::Invoke(invoke), &mut singles);
+            self.on_msg(id, state, src, Message::Invoke(invoke), &mut singles);
         }
-        pack_accepts(singles, out, |dst, msg| {
-            let Msg::Prepare(prepare) = msg else { return Some(msg) };
+        self.pack_accepts(state, singles, out, |dst, msg| {
+            let Message::Prepare(prepare) = msg else { return Some(msg) };
             prepares.push(dst, KeyPrepare { prepare, known: None });
             None
         });
-        if let Some(local) = prepares.0.get(&own).filter(|_| state.view.is_stable()) {
+        if let Some(own) = self.own.filter(|_| state.view.is_stable())
+            && let Some(local) = prepares.0.get(&own)
+        {
             let local = BTreeSet::from_iter(local.iter().map(|it| it.prepare.id.lane));
             for (_, parts) in prepares.0.iter_mut().filter(|(dst, _)| **dst != own) {
                 parts.retain(|it| !local.contains(&it.prepare.id.lane));
             }
         }
-        prepares.send(Extension::PrepareKeys, out);
+        prepares.send(Message::PrepareKeys, out);
     }
 
-    /// Counts a replica's promises. After those of `own`, asks the other replicas.
+    /// Counts a replica's promises. After those of the replica on this node, asks the other replicas.
     pub(super) fn on_promise_keys(
         &self,
-        (id, own): (Id, Id),
-        state: &mut Cow<'_, GatewayState<S>>,
+        id: Id,
+        state: &mut Cow<'_, ProposerState<S>>,
         src: Id,
         PromiseKeys { promises, is_synced, delayed }: PromiseKeys,
-        out: &mut Out<Grouping<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
-        let (mut singles, mut prepares) = (Out::new(), Outgoing::new());
-        let are_others_unasked = src == own && is_synced && state.view.is_stable();
+        let mut singles = Out::new();
+        let mut prepares = Outgoing::new();
+        let are_others_unasked = Some(src) == self.own && is_synced && state.view.is_stable();
         for promise in promises {
-            let (op, ballot) = (promise.id, promise.ballot);
-            let Some(highest) = state.awaits(op, ballot, src) else { continue };
+            let op = promise.id;
+            absent::note_promise(state, src, op);
+            let Some(highest) = state.awaits(op, promise.ballot, src) else { continue };
             if promise.content.is_none() && highest < promise.accepted {
                 self.ask(state, op, &mut singles); // the content is large
                 continue;
             }
             // An empty content never replaces the one that the gateway has.
             let promise = promise.into_promise(Content::default);
-            self.on_msg(id, state, src, Msg::Promise(promise), &mut singles);
+            self.on_msg(id, state, src, Message::Promise(promise), &mut singles);
             if are_others_unasked {
-                state.prepare_others(op, own, &mut prepares);
+                state.prepare_others(op, src, &mut prepares);
             }
         }
         for (op, ballot) in delayed {
             if are_others_unasked && state.awaits(op, ballot, src).is_some() {
-                state.prepare_others(op, own, &mut prepares);
+                state.prepare_others(op, src, &mut prepares);
             }
         }
-        pack_accepts(singles, out, |_, msg| Some(msg));
-        prepares.send(Extension::PrepareKeys, out);
+        self.pack_accepts(state, singles, out, |_, msg| Some(msg));
+        prepares.send(Message::PrepareKeys, out);
     }
 
     /// Counts a replica's votes.
     pub(super) fn on_accepted_keys(
         &self,
         id: Id,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, ProposerState<S>>,
         src: Id,
         votes: Vec<Accepted>,
-        out: &mut Out<Grouping<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let mut singles = Out::new();
         for vote in votes {
-            self.on_msg(id, state, src, Msg::Accepted(vote), &mut singles);
+            self.on_msg(id, state, src, Message::Accepted(vote), &mut singles);
         }
-        Grouping::pass_on(singles, out, |_, msg| Some(msg));
+        pass_on(singles, out, |_, msg| Some(msg));
+    }
+
+    /// Passes on single steps' commands, with the proposals of small contents in groups. `pack` gets
+    /// the other messages. If the feature level allows no groups, all messages pass as they are.
+    pub(super) fn pack_accepts(
+        &self,
+        state: &ProposerState<S>,
+        singles: Out<Actor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
+        mut pack: impl FnMut(Id, Message) -> Option<Message>,
+    ) {
+        let mut accepts = Outgoing::new();
+        pass_on(singles, out, |dst, msg| match msg {
+            msg if state.level < GROUPS => Some(msg),
+            Message::Accept(accept) if accept.content.is_small(&self.limits) => {
+                accepts.push(dst, accept);
+                None
+            }
+            msg => pack(dst, msg),
+        });
+        accepts.send(Message::AcceptKeys, out);
     }
 }
 
-/// Skips the ballots that a replica refuses, even if the operation has ended. The refusals
-/// of a distant replica are all late, and it would otherwise take no write below its fence.
-pub(super) fn note_refusal<S: Clone>(state: &mut Cow<'_, GatewayState<S>>, msg: &Msg) {
-    let Msg::Refuse(Refuse { promised, .. }) = msg else { return };
-    if is_believable(msg) && state.n < promised.n {
-        state.to_mut().n = promised.n;
-    }
-}
-
-/// Passes on single steps' commands, with the proposals of small contents in groups. `pack` gets
-/// the other messages.
-fn pack_accepts<S: Store<Key, Row>, M: Mechanisms>(
-    singles: Out<RingActor<S, M>>,
-    out: &mut Out<Grouping<S, M>>,
-    mut pack: impl FnMut(Id, Msg) -> Option<Msg>,
-) {
-    let mut accepts = Outgoing::new();
-    Grouping::pass_on(singles, out, |dst, msg| match msg {
-        Msg::Accept(accept) if accept.content.is_small() => {
-            accepts.push(dst, accept);
-            None
-        }
-        msg => pack(dst, msg),
-    });
-    accepts.send(Extension::AcceptKeys, out);
-}
-
-impl<S> GatewayState<S> {
+impl<S> ProposerState<S> {
     /// Returns the highest accepted ballot that an attempt has seen, if it waits for a promise of
     /// this replica.
     fn awaits(&self, id: OpId, of: Ballot, replica: Id) -> Option<Ballot> {
@@ -154,3 +159,6 @@ impl<S> GatewayState<S> {
         }
     }
 }
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,7 @@
+//! The types of earlier releases, which cannot grow. They are re-exported at their old paths.
+//!
+//! Each adapts to the type that has replaced it, and never the reverse. No node and no built-in
+//! model uses them, which `tests/layers.rs` checks.
+
+mod busy;
+pub mod ring;

@@ -1,0 +1,39 @@
+//! What other crates of this workspace need of this one. Any release may change it.
+
+pub use crate::coordinator::mutants::granting_alone;
+pub use crate::ring::limits::Limits;
+pub use crate::ring::obsolete::is_obsolete_until_restart;
+pub use crate::ring::singles::{KeyStep, singles};
+pub use crate::ring::wire::GROUPS;
+pub use crate::shaping::ring::RingShaper;
+
+use crate::mechanism::Mechanisms;
+use crate::ring::{Actor, ActorState, Key, MemoryRule, Message, Row};
+use crate::store::Store;
+
+/// Returns a ring's actor with other limits.
+pub fn limited<S, M>(actor: Actor<S, M>, limits: Limits) -> Actor<S, M> {
+    match actor {
+        Actor::Node(node) => Actor::Node(node.limited(limits)),
+        Actor::Gateway(gateway) => Actor::Gateway(gateway.limited(limits)),
+        other => other,
+    }
+}
+
+/// Returns a ring's actor that lacks a rule of the promises in memory.
+pub fn lacking<S, M>(actor: Actor<S, M>, rule: Option<MemoryRule>) -> Actor<S, M> {
+    match actor {
+        Actor::Node(node) => Actor::Node(node.lacking(rule)),
+        other => other,
+    }
+}
+
+/// Returns whether a ring's replica takes a message for one of another epoch.
+pub fn is_of_other_epoch<S: Store<Key, Row>, M: Mechanisms>(
+    actor: &Actor<S, M>,
+    state: &ActorState<S>,
+    msg: &Message,
+) -> bool {
+    let (Actor::Node(node), ActorState::Node(state)) = (actor, state) else { return false };
+    node.foreign_epoch(state, msg).is_some()
+}
