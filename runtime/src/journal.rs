@@ -210,6 +210,10 @@ impl Length {
 
 /// A live view of the space left for a journal's stores, refreshed twice a second between
 /// checkpoints.
+///
+/// A node's `room_bytes` is the free space in the store and on its disk, but at most four times the
+/// contiguous part, because a large row needs adjacent pages. That part is the disk's free space,
+/// the unused end of the file, and runs of at least 8 MiB of freed pages.
 #[derive(Clone, Debug)]
 pub struct FreeSpace(Arc<AtomicU64>);
 

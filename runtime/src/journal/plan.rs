@@ -2,6 +2,31 @@
 //!
 //! LMDB writes a whole page for a changed row, so random writes are cheap only if several of them
 //! share each leaf. A journal file therefore grows to half the size of the largest store's leaves.
+//!
+//! # When a checkpoint starts
+//!
+//! With a node's options, a checkpoint starts after four seconds, or when a file is full: at
+//! 32 MiB, or 131,072 writes. A store is *large* if its leaves take more than 32 MiB. From feature
+//! level 3 on, a file then grows, and holds a write for each 256 bytes.
+//!
+//! With at least 1 GiB of room, a large store's checkpoint waits until a file is full, four seconds
+//! pass without a write, or 256 seconds in all. A node that stops gives it two seconds, and replays
+//! the rest at its next start.
+//!
+//! # The bounds of a file
+//!
+//! - A sixteenth of the node's `memory`. The writes of both files, with their indexes, then take up
+//!   to a quarter of it.
+//! - A sixteenth of `room_bytes`, and of the file system's free space, since the files and their
+//!   rows must fit. With less room than four times the leaves, a file also ends at a write for each
+//!   32 KiB of room, or 16,384 at the least.
+//! - 256 MiB, because a start reads both files.
+//!
+//! A file shrinks when it is reused. Release 0.1.9 opens grown files, but never shrinks them.
+//!
+//! Beside a large store, a record of 512 KiB or more extends the active file if it would take over
+//! half of the space left, and the other file cannot take it. That adds at most an eighth of
+//! `memory`, a sixteenth of the free space, or 256 MiB.
 
 /// How many times its usual length a journal file may take. A start reads both files, and two of
 /// 256 MiB take under five seconds at a cloud volume's 125 MB a second.

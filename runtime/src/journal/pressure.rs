@@ -2,6 +2,15 @@
 //!
 //! Once both journal files are full, every commit waits, and with it every heartbeat. So the space
 //! of the active file is handed out in step with the checkpoint of the other one.
+//!
+//! A pause lasts until a transaction of the checkpoint ends, and at most two seconds. The node logs
+//! once if pauses go on for ten seconds. Meanwhile checkpoints must write 1 MiB a second. The time
+//! by which they miss that adds up across checkpoints, and only faster transactions lower it.
+//! Beyond ten seconds the node warns, holds nothing back and no longer says that it is busy. So its
+//! journal fills, and it counts as failed.
+//!
+//! Both files can still fill up: with large saves beyond the bounds in `plan`, with a save of very
+//! many rows, with a joining node's copy, or if LMDB's disk hangs.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};

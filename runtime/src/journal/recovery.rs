@@ -1,4 +1,8 @@
 //! Creates a journal, or recovers its writes at startup.
+//!
+//! A start looks through a whole file for damage, but keeps only the writes to replay. Large
+//! records that have extended a file make that slower. So do stale values that look like the
+//! headers of records, such as arrays of small 64-bit integers.
 
 use std::fs;
 use std::io;

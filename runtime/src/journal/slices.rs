@@ -2,6 +2,9 @@
 //!
 //! A journal sync queues behind the pages of a transaction. Two thousand scattered pages are
 //! nothing to a local disk, but take longer than a lease on a volume of 3,000 IOPS.
+//!
+//! So the pages that a transaction copies shrink from 8 MiB, down to 512 KiB, until it takes 150 ms
+//! and a record beside it 50 ms.
 
 use std::time::Duration;
 

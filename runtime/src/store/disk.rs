@@ -1,4 +1,19 @@
 //! Creating, opening and committing to the store of one actor.
+//!
+//! # Store formats
+//!
+//! | format | adds |
+//! |---|---|
+//! | 2 | a digest of all rows in each transaction |
+//! | 3 | the journal |
+//! | 4 | new tables and log rows of a chain's replica |
+//! | 5 | deadlines, databases and long keys in a ring's registers |
+//! | 6 | packed keys, and the time of the last write that used one |
+//! | 7 | references in the journal, rows of moves between chains, a ring's ceiling of promises |
+//!
+//! The time of format 6 is a row in a chain, and a field in a ring's register. A node marks its
+//! stores with format 5 when it starts, before its journal takes a write, with format 6 at feature
+//! level 2, and with format 7 at level 3.
 
 mod compact;
 mod write;

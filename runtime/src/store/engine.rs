@@ -1,4 +1,10 @@
 //! Wraps LMDB, and provides snapshots that survive remapping the file.
+//!
+//! LMDB reuses no page that was freed after its oldest open read transaction. So a snapshot that
+//! has outlived two commits is advanced to the newest one before each further commit, and keeps the
+//! replaced rows in memory. Beyond its bound on those it is no longer advanced, and its reader
+//! fails at the next access to a row. A script that only computes goes on. When the map grows, open
+//! snapshots copy their replaced rows regardless of that bound.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Included};

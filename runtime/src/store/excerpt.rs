@@ -2,6 +2,10 @@
 //!
 //! An actor that logs a value and later applies it encodes the same allocation twice. So a string's
 //! address leads to its earlier copy. The address is only a hint: the bytes are compared.
+//!
+//! This applies to strings of 32 bytes or more. A string is written again if the journal has
+//! switched files, was idle for half a second, or has noted 131,072 strings. Referenced bytes count
+//! towards a full file, so the bounds on a file hold for memory too.
 
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -5,6 +5,9 @@
 //!
 //! The keys are scattered in memory, and reading them is most of the cost of a comparison. So
 //! searches and sorts compare numbers made of some of their bytes first.
+//!
+//! A scan sorts only the keys that begin with the same byte as the scanned ones. So scans of a list
+//! do not pay for writes of strings.
 
 use std::cmp::Ordering;
 use std::ops::Range;

@@ -11,6 +11,15 @@
 //!   make the sender build the answer again.
 //!
 //! To a protocol all of this is loss, duplication and reordering.
+//!
+//! # Memory
+//!
+//! - A receiver reserves a whole message at its first bytes, up to 2.5 GiB in sum. The same bound
+//!   holds for encoded messages, and for the copies of each direction. Beyond half of that in sum,
+//!   each pair of actors keeps only its newest copy.
+//! - A copy is kept until it is unused for 5 s plus eight times the length of its transfer.
+//! - A sender encodes no more for a peer that has 128 MiB waiting, or less with a low `memory`.
+//! - Over QUIC, a write's values of 16 KiB or more are sent without being copied into the message.
 
 mod worker;
 

@@ -5,6 +5,9 @@
 //! *slices*: one transaction per key range. A crash may leave only some slices. Only the last slice
 //! records the journal position, so recovery replays all of the writes, which is idempotent.
 //! Handles see no slice until the last one is committed.
+//!
+//! Deletes copy pages too. If the file is full and cannot grow, a commit advances all readers,
+//! which releases the pages that it has freed so far, and continues in slices of 256 KiB.
 
 use std::io::Write;
 

@@ -6,6 +6,10 @@
 //! - Slow start is limited, as in RFC 3742. quinn ends a connection that has over 1,024 gaps in a
 //!   stream, which doubling a large window can cause.
 //! - The window never falls below the number of packets that a peer acknowledges at once.
+//!
+//! Overdue acknowledgements, and at most 32 urgent packets in 50 ms, are sent even when the window
+//! is full. So they need no second connection. Streams leave half of the socket's send buffer free
+//! for them.
 
 use std::any::Any;
 use std::sync::Arc;

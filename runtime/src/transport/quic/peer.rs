@@ -4,6 +4,12 @@
 //! delay healing. So several connections may arise, and another does when the cluster key
 //! changes. Both sides send on the one with the highest [rank](Link::rank). The others deliver what
 //! they have, and then time out.
+//!
+//! A node that waits for an acknowledgement asks for one about every 200 ms. A connection ends
+//! after 5 s without progress, however long its transfers take. Both nodes then dial every 200 ms,
+//! and after 5 s of silence every second. A restarted node dials at once. An idle connection sends
+//! a long packet every 2 s, and ends too if only short ones pass. A new cluster key opens a new
+//! connection before the old one ends.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

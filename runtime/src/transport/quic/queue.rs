@@ -1,4 +1,11 @@
 //! The messages of one stream, from their outbox until the peer has acknowledged them.
+//!
+//! A chain's entries have one stream, so that they arrive in order. Pages for a learner have
+//! another, and so do other messages of up to 64 KiB, of up to 8 MiB, and beyond.
+//!
+//! A node bounds the queues by a share of its `memory`. A stream takes no more while its oldest
+//! message is older than 5 s. A resend is dropped while an equal message is unacknowledged, except
+//! for short ones that have left already.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -2,6 +2,9 @@
 //!
 //! A record is a source and a destination (LEB128 varints), a length (4 bytes, little endian), and
 //! a message of that length.
+//!
+//! A QUIC datagram is a kind of the module `wire` (1, 4, 8 or 9) and its body, where kind 1 has one
+//! such record. A datagram of 1,160 zeros probes the path, and is ignored.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};

@@ -7,6 +7,9 @@
 //!
 //! A client's first connection id ends in a MAC. It tells the server which of its keys to use, and
 //! lets it drop a stranger's packet before any public-key operation.
+//!
+//! An identity is an actor (8 bytes), its process's boot id (16) and a count of connections (8),
+//! all little endian. A peer is refused unless that actor has the peer's address.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
