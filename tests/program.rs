@@ -2,6 +2,10 @@
 //! say. All of this is one test program, because a program a file took minutes to build.
 //!
 //! All tests of one file: `cargo test --release --test program went_back`.
+//!
+//! Tests run the newest feature level, with the inputs that a node gives a batch. In all crates, a
+//! test of an older level names it, as in `Store::at` or `Path::LevelOne`, and `at_each_level!`
+//! runs one test at several levels.
 
 mod any_node;
 mod backups;

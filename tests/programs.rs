@@ -7,6 +7,9 @@
 //!
 //! The scripts `large_NAME` do the frameworks' housekeeping. `CHAINRING_SIZE=1` gives them the
 //! sizes of a busy site. `CHAINRING_MEMORY` gives the nodes that setting of `memory`.
+//!
+//! By default the housekeeping has a hundredth of those sizes. The pinned frameworks are installed
+//! once, into `target/tmp/packages`.
 
 use crate::harness::{
     Cluster, PATIENT, Protocol, Setup, answer, chainring, has_tool, output, packages,

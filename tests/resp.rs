@@ -2,6 +2,8 @@
 //!
 //! The tests run on the path that nodes take, at the newest feature level, with a chain in memory.
 //! Those that depend on how keys are handled also run at level 1 and on a user's own `Service`.
+//!
+//! The transcript also runs on a real node, except for the lines marked `>>`.
 
 /// Makes three tests of each function, one for each [`memory::Path`].
 macro_rules! on_all_paths {

@@ -1,4 +1,10 @@
 //! The default limits on sizes, just below and just above their figures, on nodes with 4 GiB.
+//!
+//! CI skips these tests, because they need an idle machine:
+//!
+//! ```text
+//! cargo test --release --test program limits::defaults -- --ignored --test-threads 1
+//! ```
 
 use super::{MIB, await_limits, refusal, set_memory};
 use crate::batches::client::Client;

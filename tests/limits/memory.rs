@@ -1,4 +1,14 @@
 //! Nodes with `memory = "512MiB"` stay within it, whatever their clients ask for.
+//!
+//! The first command below sends large commands of many kinds, alone and all at once, and prints
+//! the peaks of the nodes' anonymous memory. CI runs a part of it. The second runs the job queues
+//! under the same setting.
+//!
+//! ```text
+//! cargo test --release --test program limits::memory -- --ignored --test-threads 1 --nocapture
+//! CHAINRING_MEMORY=512MiB cargo test --release --test program -- \
+//!     bullmq_loses celery_loses sidekiq_runs
+//! ```
 
 use super::{MIB, refusal, set_memory};
 use crate::batches::client::Client;

@@ -4,6 +4,18 @@
 //! the workspace in `target/functions`, in which each function of `model/` leaves a mark when it is
 //! entered. That one program then runs as nodes under torture, as the default models, and as the
 //! fixed walks. Each difference between nodes and models needs a reason in `reasons.txt`.
+//!
+//! There are five kinds of torture: chains with every workload but `pauses`, two chains at once,
+//! and rings. The operators' commands that torture runs count as nodes. The models of components
+//! count as models, and the functions that only walks execute are printed apart.
+//!
+//! The command also fails if a listed function is gone, or a model executes it: remove its line
+//! then. A listed function that torture does not reach is no failure. Nor is the verdict `FAILED`,
+//! which slow nodes often get; `WRONG` is. `--seconds` can only add differences, and hide stale
+//! reasons.
+//!
+//! A function counts for the models even if only a property or a model's setup calls it. Closures
+//! have no marks. Nothing checks the reasons.
 
 mod compare;
 mod instrument;

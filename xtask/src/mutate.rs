@@ -30,6 +30,10 @@
 //!
 //! `arms` says which models take which arms of the protocols, as far as `run` has done them. Arms
 //! are no mutations, and `run` tries none of them.
+//!
+//! The score is of the unit tests, the default models of up to 50,000 states, the scripted runs,
+//! and 50 seeds of each simulation. Function arguments are not mutated, nor are `mechanism.rs`,
+//! `prune.rs`, `obsolete.rs`, `mutants.rs`, `shipped.rs`, `sources.rs` and `model/store/`.
 
 mod arms;
 mod checks;
