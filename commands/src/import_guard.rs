@@ -4,6 +4,11 @@
 //! by the cluster's clock, and no imported command may use it. Other keys expire by the time of the
 //! source's log, because a command that is still to come may extend their deadlines.
 //!
+//! A write counts even if it changes nothing, and so does a read of a stream in a group. With
+//! several chains, any imported flush after a client's write is a conflict. Imported keys do not
+//! expire while a snapshot or an append-only file loads, and the expiry of clients' keys may be
+//! counted and notified late.
+//!
 //! **This is a stored format.** The [guard's](crate::import_state::Guard) element rows are:
 //!
 //! | suffix | value |

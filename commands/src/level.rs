@@ -2,6 +2,20 @@
 //!
 //! A release that changes what nodes send or store adds a level, and a method for each change. Code
 //! calls those methods and does not compare levels.
+//!
+//! Besides the features that have a method here, older releases differ in these ways:
+//!
+//! - In 0.1.9, a backlog of requests also delays the detection of failures, and a blocked client at
+//!   another chain's node polls every 100 ms. At level 2, a ring's write takes two syncs.
+//! - In 0.1.8, a node does not say that it is busy. It advances the microseconds of `TIME` only for
+//!   a connection's first 500 commands in a millisecond.
+//! - At level 1, a tracked script invalidates all keys, `NOLOOP` has no effect, and `PUBSUB NUMSUB`
+//!   costs a write for each member of a single chain.
+//!
+//! Until writes have converted a collection of level 1, a trim writes each member's rows, and
+//! `LREM` rewrites up to two thirds of a list. Random members are uniform only for 500 draws in one
+//! command, script or transaction, and not if a scan has removed most others in its order. A long
+//! string stays one row until it is written again, and even `EXISTS` reads all of it.
 
 /// A feature level that this release supports. It has no default, so that none is used by accident.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

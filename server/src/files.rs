@@ -1,5 +1,10 @@
 //! Files that people name: [reading](read_text) them as editors save them, and [writing](Output)
 //! them whole or not at all.
+//!
+//! An edited text file is written as UTF-8. A cluster file or key file with a second hard link is
+//! refused, because the other name would keep the old contents. A replaced file keeps its ACL too.
+//! A killed command may leave a file named `.chainring-unfinished-…`, which the next write to that
+//! directory removes.
 
 mod output;
 mod replace;

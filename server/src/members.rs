@@ -7,6 +7,11 @@
 //! cluster files when they read them.
 //!
 //! This is only an address book. The views say which nodes hold data and which are coordinators.
+//!
+//! A node never writes its cluster file. It passes on a new or forgotten node that it reads there,
+//! but ignores a file that removes a running or needed node. With a file that is older than itself,
+//! it finds its entry in its directory or, at its first start, by asking the nodes in the file. A
+//! start takes a second longer while any other node is down.
 
 mod remote;
 

@@ -1,4 +1,7 @@
 //! `chainring cluster`: a cluster of processes on this machine.
+//!
+//! It also stops on SIGHUP, even under `nohup`; `setsid` keeps it running. Even an idle cluster
+//! uses a few percent of a core.
 
 use crate::cli::common::file::{CLUSTER_FILE, USUAL_DIR};
 use crate::cli::common::network::{NetworkArgs, Simulation};

@@ -1,4 +1,7 @@
 //! `chainring coordinators`: shows or changes the nodes that decide views.
+//!
+//! It adds, removes or replaces one at a time, and returns when all of them know the result. Of two
+//! commands that undo each other's changes, one stops and says so.
 
 pub mod group;
 pub mod removal;

@@ -1,4 +1,14 @@
 //! `chainring import`: writes the keys of a file or of another server into a running cluster.
+//!
+//! A plain import (an export, an RDB file, or `--from` without `--follow`) writes as a client does,
+//! so `status` does not show it. It refuses to start beside an unfinished import, which it can see
+//! only with the permissions for `--follow`. If a node fails, it goes on at another.
+//!
+//! A plain copy of a replica fails unless that reaches its primary's offset within 5 s. It finds
+//! writes in the source's statistics, and warns if those cannot tell, as after a save.
+//!
+//! The commands of an append-only file have no checksum. A log that flushes or swaps databases
+//! needs an empty cluster.
 
 mod backup;
 mod check;

@@ -1,5 +1,13 @@
 //! `chainring leave`: takes a node out of its chain or the ring, by the steps of
 //! [`chainring_model::leave`].
+//!
+//! If no member is free to take a coordinator's role, the coordinators become fewer. Several
+//! commands may run at once: a node whose `leave` is refused stays a member, though on a ring it
+//! may have handed its role on.
+//!
+//! On a ring without `--wait`, it returns early if the node is on its way out, or if enough members
+//! remain after all requests so far. Otherwise it waits, and cancels its request after 30 s. A
+//! later `leave` can overtake a request that is still pending.
 
 mod look;
 mod role;

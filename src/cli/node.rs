@@ -1,4 +1,10 @@
 //! `chainring init`, `chainring node` and `chainring replay`.
+//!
+//! `init --if-new` cannot tell a first start from a lost volume. So a node with such stores serves
+//! only after every other node has recorded them, and exits if one knows earlier stores. Later
+//! starts do not wait, nor does a cluster with `encrypted = false`. To start a new cluster while a
+//! node is missing, use plain `init`, or delete the file `unconfirmed` in each stopped node's
+//! directory.
 
 mod identify;
 mod notify;

@@ -1,4 +1,7 @@
 //! `chainring passwd`: makes a user, or gives one another password.
+//!
+//! Each run picks a new salt, so a run on each machine gives the nodes different users. Of two
+//! hashes in the file, the older is first. It warns if everybody on the machine can read the file.
 
 use crate::cli::common::file::{lock, open_to_all, read_text};
 use crate::cli::common::{Where, secret};

@@ -3,6 +3,11 @@
 //! It imposes a view with new coordinators and the same members. These coordinators then remove the
 //! lost members as `force-remove` does. If it is interrupted between the two steps, the next run
 //! takes the second.
+//!
+//! It is refused while a majority of the coordinators answers, a member holds a lease, or a
+//! survivor hears a node that would count as lost. A chain without a running node is left out, and
+//! the exit code is then 1. On a ring, each key keeps the write with the highest ballot, also among
+//! the copies of an unfinished rebalancing.
 
 use crate::cli::common::Where;
 use crate::cli::common::chains::OLD_PLACEMENT;

@@ -1,5 +1,11 @@
 //! `chainring force-remove` (also `reform`): removes permanently lost nodes from a ring, or from a
 //! chain that has too few copies left.
+//!
+//! On a ring, only nodes that the coordinators suspect are removed, and `--all` waits up to 20 s
+//! for that. A named range's unreachable replicas are removed from the whole ring. Keys that a
+//! survivor has already fetched in a rebalancing are kept, unless it has missed a change of view
+//! since. Before any removal, a ring of five or more begins to take over the ranges of two failed
+//! nodes, and one that returns gets them back at once.
 
 mod anew;
 mod chain;

@@ -1,4 +1,10 @@
 //! `chainring move`: gives a node other addresses or a zone, in the file and in all running nodes.
+//!
+//! It refuses `0.0.0.0` and port 0. It takes a name that does not resolve on this machine only
+//! together with `--udp-listen` or `--resp-listen`.
+//!
+//! A running node also takes a peer's address that is edited in its own file, but does not pass it
+//! on. After a `move`, such an edit counts only if its table's `moves` is at least as high.
 
 use crate::cli::common::Where;
 use crate::cli::common::chains::allow_zone;

@@ -1,4 +1,10 @@
 //! `chainring verify` and `chainring compact`: work on a backup, or on a node that is stopped.
+//!
+//! `verify` checks every page and row of a node's stores, its journal and its other files. It also
+//! writes each store's file `newest`, which records the last commit.
+//!
+//! The copy that `compact` makes reserves up to 50 % extra, and has at least 64 MiB. It also helps
+//! when free pages are too scattered for large values, as they can be even after `FLUSHALL`.
 
 use crate::cli::common::archive::Archive;
 use crate::cli::common::claims::{Claims, Evidence};

@@ -1,4 +1,28 @@
 //! `chainring bench`: how fast a cluster is, beside other stores on the same machine.
+//!
+//! Every store gets the same keys and operations, and every write has a new value. Clients are
+//! spread over the nodes, except that Redis clients all use the primary, with one `WAIT` for each
+//! pipeline of writes. With `--rate`, latency counts from when a command was due. Without
+//! `--ordinary-network`, nodes send datagrams of 16 KiB.
+//!
+//! Disk bytes are the `write_bytes` of `/proc/PID/io` of all nodes, divided by the writes. Stores
+//! commit in bulk, so that figure needs some 100,000 writes. With `--network`, one column divides
+//! all bytes between nodes by the useful ones: each written key and value, once for each copy but
+//! the first. Another has the share of bytes that full queues dropped. A comparison with other
+//! stores under `loss` is refused.
+//!
+//! These commands answer further questions:
+//!
+//! - One key that all clients write: `bench --against peers --protocol chain,ring --load hot-key`.
+//! - A longer chain: `bench --nodes 1,2,3,5,7 --clients 1,64 --reads 0,100 --seconds 1`.
+//! - A large store: `bench --load writes --fill-log --keys 1000000`.
+//! - Tracing, and a second thread: `bench --against traced,two-threads --clients 64 --reads 0,100`.
+//! - What a failover loses: `bench --preset failover --seconds 0.8`, with Redis 7.0 or Valkey.
+//! - The writes of `redis-benchmark -r`: `cargo xtask measure speed commands`. Those on collections
+//!   all use one key, and most `SADD`s find their member present, which Redis does not sync.
+//! - A command's instructions and allocations, with valgrind:
+//!   `xtask/instructions target/release/chainring chain profiles '-c 64 -t set'`.
+//! - A command's rows: `cargo run --release -p chainring-commands --example costs`.
 
 mod bullmq;
 mod chart;

@@ -1,4 +1,19 @@
 //! The limits of a node and of one command, transaction or script: the table `[limits]`.
+//!
+//! The default of `memory` is divided among the cluster's nodes that have the same host, unless the
+//! node is alone in its cgroup. It ignores a cgroup's `memory.high`. Without a cgroup's limit, it
+//! is enough for the sizes that `[limits]` sets. A node counts only those settings of other nodes
+//! that it has heard since its own start.
+//!
+//! A node maps about 2 GiB besides its `memory` and its stores, and aborts if an allocation fails.
+//! While a large value is written, each member of a chain needs about 3.5 times its size, and the
+//! client's node one more copy unless it is the head. A large write needs further copies if it has
+//! many short values, adds to a stream, comes from a script or travels without QUIC. A member with
+//! less memory than the head holds fewer uncommitted bytes, so the rest of a burst must be resent.
+//!
+//! Below feature level 3, `memory` shrinks only the clients' buffers, and a command or reply that
+//! exceeds them closes its connection. By default they hold at least 137 MiB of large commands and
+//! replies.
 
 use super::{Cluster, DoorConfig, NodeConfig, Protocol, Tuning, units};
 use chainring_commands::limits::{Limits, Memory, READ_REPLY_BYTES};

@@ -1,4 +1,15 @@
 //! The durations of a cluster that its file may set.
+//!
+//! Retries and windows follow the measured round trip, but leases and deadlines do not. A ring's
+//! failure detector and some requests between nodes wait for a fixed time of about half a second.
+//!
+//! The deadline is extended while a node is busy, and for up to 5 s afterwards: by at most 20 times
+//! `busy` on a chain, and by `busy` on a ring. If a chain's membership changes while a node syncs a
+//! large write, that node's clients wait for the sync. A node counts as cut off after 3 s, or after
+//! twice `suspect` if that is longer.
+//!
+//! A member that is removed again and again for slow syncs waits twice as long before each return,
+//! up to about a minute. It may wait less if `min-copies` needs it, or if it is a coordinator.
 
 use super::units;
 use chainring_model::{chain, coordinator, ring};

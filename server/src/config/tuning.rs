@@ -1,4 +1,7 @@
 //! The settings of a cluster file that a [`Cluster`] does not hold.
+//!
+//! A node logs a message if it gets a smaller receive buffer than `socket-buffer`. Packets to a
+//! dead machine on its subnet take up about 40 kB of the send buffer, which all links share.
 
 use super::{
     Addresses, Cluster, ConfigError, File, Http, NodeConfig, Protocol, TimeoutsConfig, units,

@@ -1,4 +1,8 @@
 //! The network that `--network` simulates, and when a packet on it arrives.
+//!
+//! Settings apply to each direction of each pair of nodes, and change `zones` if no profile is
+//! named. The relay shares the cores, so a busy machine adds delay, and can lose packets that are
+//! not counted.
 
 use bytesize::ByteSize;
 use serde::{Serialize, Serializer};

@@ -18,6 +18,11 @@
 //! limit is in use and clients are reading. A large command is read from the socket only as far as
 //! its memory reservation ([`Grant`]) allows.
 //!
+//! A command keeps its share of the memory until it ends, and still runs if its client has closed
+//! the connection. One that was not sent on is dropped only after a reset, at its deadline, or when
+//! the node closes the connection. The node does that to a client that has gone if one of its
+//! commands blocks, its unread replies exceed 4 MiB, or memory runs short.
+//!
 //! [`Limits::memory_bytes`]: super::Limits::memory_bytes
 
 use super::window::{Share, Window};

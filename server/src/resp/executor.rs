@@ -8,6 +8,16 @@
 //!
 //! A ring accepts these runs of commands too, but each run addresses the register of one key: see
 //! [`ring`](super::ring).
+//!
+//! A command answers `TRYAGAIN` in these cases:
+//!
+//! - A read missed its deadline, or clients overwrote too much data during one long read.
+//! - A write was never sent: it was queued behind one that missed its deadline, `min-copies` is
+//!   above the chain's length, or on a ring its deadline passed before any replica was sent its
+//!   value.
+//! - It needs the time, and there is no agreed time. A script ends with a `TRYAGAIN` of its own. An
+//!   `UNSUBSCRIBE` cannot be confirmed.
+//! - The node is busy with other large replies, or has too many commands under way.
 
 mod admission;
 mod backlogs;

@@ -3,6 +3,15 @@
 //! A user has a name, a password hash, [`Rights`], and optional patterns that keys and channels
 //! have to match. The command table lists the rights that each command needs, so for a user without
 //! patterns the check is one bitmask comparison.
+//!
+//! The pattern `*` is the same as no pattern. A channel that begins with `__key` and is no keyspace
+//! notification needs all keys. `PUBSUB CHANNELS` leaves forbidden channels out, and commands that
+//! name one are refused. No client may publish on Sentinel's channels, because libraries connect to
+//! the address in such a message.
+//!
+//! A subscriber is closed if its user loses `read` or a pattern. A blocked command that the user
+//! may no longer run ends with `NOPERM`, and takes nothing. A running node without users refuses
+//! all clients once `without-passwords` is deleted.
 
 use super::password::{self, CachedPassword, PasswordHash};
 use chainring_commands::glob::Pattern;

@@ -1,5 +1,8 @@
 //! `chainring chains move --check`: watches for commands that a move would split, and says how much
 //! it has seen.
+//!
+//! Time in which the source chain is down counts toward `--watch`, so a check should be repeated
+//! after an outage.
 
 use crate::cli::common::chains::{self, command};
 use crate::cli::common::moves::Move;

@@ -1,4 +1,8 @@
 //! `chainring chains move` and `cancel`.
+//!
+//! `chains move` with the same options as a running move waits for it, and reports its outcome.
+//! With keys of several chains it may be refused instead. `cancel` may still refer to a move that
+//! has ended, until the chains have cleaned up. To reverse a move, move the same keys back.
 
 use super::check;
 use crate::cli::common::chains::{self, Refusal, command};

@@ -1,4 +1,7 @@
 //! `chainring chains remove`.
+//!
+//! A chain without keys need not be running. Requests that are still on their way to the emptied
+//! chain get 3 s to finish, and then fail.
 
 use super::moving::{carry_out, check_gateways};
 use crate::cli::common::Where;

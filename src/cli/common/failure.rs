@@ -1,4 +1,7 @@
 //! Why a node could not be asked: the cause behind an error of a connection, and what to do.
+//!
+//! `status --json` has the cause under `absent.N.cause`, in kebab case, such as `not-listening`. A
+//! node counts as silent after 2 s.
 
 mod tls;
 

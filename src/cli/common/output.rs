@@ -1,4 +1,7 @@
 //! What commands print and the files that they write. Output that is lost makes a command fail.
+//!
+//! While a file goes to standard output, messages go to standard error. Closing a pipe early, as
+//! `head` does, is an error only if it cuts off a file such as an export.
 
 use chainring::files::{Access, Output};
 use std::fmt::Arguments;

@@ -1,5 +1,10 @@
 //! `chainring backup`: each chain as of one log index, from a snapshot at one of its members; or a
 //! ring, key by key.
+//!
+//! A node takes one backup at a time. On its disk, a backup holds back the pages of one more commit
+//! to LMDB, however long it runs. The digest detects damage, but is no signature. Redis refuses one
+//! command of a backup: `XGROUP RESTORE`, for a pending entry whose message was deleted. `export`
+//! of a running cluster writes such entries in a way that Redis takes.
 
 use super::{Export, now};
 use crate::cli::common::archive::{Manifest, Moment, Packer};

@@ -1,5 +1,7 @@
 //! Exports what no client may read, since it was stored before the cluster's `[limits]` were
 //! lowered. It comes from the snapshots of `backup`, which have no limits.
+//!
+//! That needs the same user as `backup`.
 
 use super::{Export, backup};
 use chainring::config::Cluster;

@@ -1,4 +1,8 @@
 //! `import --check`: what a server's clients use that Chainring lacks.
+//!
+//! It also reports keys of modules, databases above 15, values beyond the limits, an eviction
+//! policy and a wrong clock. With `--follow` it tests the rights for replication. It knows only a
+//! `memory` that the cluster file sets.
 
 use crate::cli::common::source::Source;
 use crate::cli::export::other::Server;

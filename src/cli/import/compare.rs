@@ -1,4 +1,7 @@
 //! `import --compare`: exports both sides, and compares every key, value and deadline.
+//!
+//! The exports go to `$TMPDIR`, and all names are kept in memory. A stream's idle times and
+//! counters are ignored.
 
 use super::backup::Backup;
 use super::fit::Contents;

@@ -1,4 +1,16 @@
 //! `import --follow`: loads a server's snapshot, and applies its writes until it is stopped.
+//!
+//! What `--partial` has left out stays counted, so a resumed import needs that flag too. With
+//! `--replace`, keys that the snapshot lacks stay, and a later `INCR` builds on them. If clients
+//! have written during an unfinished import, `--replace` needs `--abandon` first. While an import
+//! deletes its keys to start again, a client's first write gets `TRYAGAIN`.
+//!
+//! If the source is a replica, the importer asks its primary for the time of the log. After one
+//! failure it stops asking until it reconnects, and meanwhile keys expire only when the source
+//! deletes them. Redis 6 sends times to live and not deadlines, so those grow by the lag.
+//!
+//! The cluster is `DEGRADED` if an import has stopped within its snapshot. A backup has the keys
+//! that were imported so far, and no position to resume from.
 
 use super::backup::Backup;
 use super::fit::Contents;

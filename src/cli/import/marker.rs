@@ -2,6 +2,9 @@
 //!
 //! Two restores at once would both append to each list. A user whose patterns exclude these keys
 //! restores without them.
+//!
+//! The keys start with `chainring:restoring:`. A second restore waits up to 20 s, and then fails. A
+//! user without these keys must run one restore at a time, and `FLUSHALL` before a second attempt.
 
 use crate::cli::common::archive::Manifest;
 use crate::cli::common::pages::{self, PATIENCE};

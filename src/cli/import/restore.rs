@@ -2,6 +2,9 @@
 //!
 //! The keys go in as ordinary writes, so the new cluster may have another size or protocol. A
 //! cluster on this machine is built beside its directory, and gets that name when it is complete.
+//!
+//! Keys that have moved go into their chains, if the new cluster has all chains that the moves
+//! named. Otherwise they are placed anew.
 
 use super::backup::Backup;
 use super::fit::Contents;

@@ -5,6 +5,10 @@
 //! that is nearly full a cluster is degraded, too: keys can be read and deleted. *Down*: some keys
 //! cannot be written. A node that this machine cannot ask counts as long as its peers hear it, and
 //! the cluster is degraded at best.
+//!
+//! A chain is also down if it has pending writes and commits nothing for 3 s. A ring is only
+//! degraded for the few seconds until its failed nodes are suspected. After a start or a pause, a
+//! ring is healthy once the replica has compared all its keys with the others.
 
 use super::absence::Absences;
 use super::links::Links;

@@ -1,4 +1,8 @@
 //! Sizes requests by the free memory of the server that is read.
+//!
+//! A Redis evicts keys to make room for its replies. So keys are measured with `STRLEN` and
+//! `MEMORY USAGE`, and pages have about 1 MiB or less. A list or a string is read in one reply only
+//! if that needs at most 64 MiB, and an eighth of what is free below `maxmemory`.
 
 use crate::pages::{self, PAGE_BYTES};
 use chainring_client::Connection;

@@ -1,4 +1,8 @@
 //! `PUBSUB`: what clients have subscribed to.
+//!
+//! A node that has been silent for about two seconds is left out of the counts. Until then
+//! `SCRIPT`, `PUBSUB` and changes of subscriptions can wait for it. Cluster clients add up the
+//! replies of all nodes, so on a connection that has sent `READONLY`, only the master counts.
 
 use super::cluster;
 use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags, HELP, LOCAL};

@@ -11,6 +11,14 @@
 //! Some of them use `PSUBSCRIBE *`, as an ordinary subscriber may. With several chains, that is
 //! accepted even if a chain is down. If it may then miss messages, its connection is closed once a
 //! new one would miss none.
+//!
+//! Such a connection waits at most half a second for earlier messages. After that, `UNSUBSCRIBE`
+//! drops those that are still due, and a new subscription may get older ones.
+//!
+//! `SUBSCRIBE` starts only after the connection's unanswered commands, and after an answer from
+//! each chain. `RESET`, and `UNSUBSCRIBE` in a transaction, act at once. A node that is cut off or
+//! has left its chain closes a waiting subscriber at the deadline. `CLIENT TRACKING` waits
+//! likewise.
 
 use crate::resp::command::{
     ALL_KEYS, Action, Call, Change, Channels, Command, CommandResult, Flags, InMulti,

@@ -6,6 +6,10 @@
 //!
 //! There is one command queue per chain. On a ring or with a custom `Service`, there is instead one
 //! queue per key with pending commands. A queue's `number` is its index in [`Runs::queues`].
+//!
+//! `PUBLISH`, `SPUBLISH`, a script, a function, and a transaction with one of these wait until the
+//! connection's earlier commands for other chains are answered. So a pipeline of scripts is faster
+//! if those of one chain stand together.
 
 use super::{Connection, Finished, Permit, SlotState};
 use crate::resp::Share;

@@ -6,6 +6,9 @@
 //! [`Delivery`] detects the first two cases. The [relay](super::relay) adds other chains' messages.
 //!
 //! A node also knows how many subscribers the other nodes have.
+//!
+//! Matching a message can cost the length of its channel times that of a pattern after its first
+//! `*`.
 
 use super::audience::{Audiences, Match};
 use crate::mutex::lock;

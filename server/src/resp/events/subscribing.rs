@@ -4,6 +4,8 @@
 //! `SUBSCRIBE`, and at once `GET` on another connection. Redis usually executes them in that order,
 //! so one of them brings the result. Here a subscription takes as long as a write, so a read of
 //! such a key waits for it. That only delays the read, and no guarantee rests on it.
+//!
+//! The read waits for up to a second, and not at all with `read-policy eventual`.
 
 use crate::mutex::lock;
 use std::collections::BTreeMap;

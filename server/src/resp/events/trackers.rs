@@ -3,6 +3,23 @@
 //! The [`table`] decides on invalidations, from the entries that the local replica commits and
 //! those of other chains. All trackers are closed when the replica has missed an entry, and their
 //! caches are emptied when the node [cannot follow](chainring_model::front::reader) a chain.
+//!
+//! A node that has trackers answers a write only when it has queued the invalidations. An
+//! invalidation waits for the reply to a read of its key (with `BCAST` or a flush, to any read),
+//! and up to 2 s for that to a write. A tracked script goes through the log even if it only reads,
+//! except with `BCAST`. The keys of `XREAD BLOCK` are invalidated right after its reply.
+//!
+//! Besides flushes and `SWAPDB`, these invalidate all keys:
+//!
+//! - Queuing a write's invalidations takes a second, or a write with `NOLOOP` answers `UNKNOWN`.
+//! - The node has been unable to follow some chain for 3 s, and again every 3 s, as after a failed
+//!   link or during a long command. A cluster of one node has no such timeout.
+//! - The member fails at which it reads another chain's changes, or it is 16 MiB of them behind.
+//! - The scripts of one log entry read over 256 KiB of key names, or one entry of another chain
+//!   changes over 240 KiB of them. With `BCAST`, a key of over 384 bytes is deleted.
+//!
+//! Trackers, and the connections that they redirect to, are closed if the node is removed from its
+//! chain, has caught up by a copy or is cut off, or if 32 MiB of invalidations wait.
 
 mod recent;
 mod table;

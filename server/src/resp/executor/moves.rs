@@ -1,4 +1,7 @@
 //! Asks the chains which keys they own, and runs the [mover] of this node's chain.
+//!
+//! A move copies 256 KiB at a time, with several round trips for each part. After each part it
+//! pauses for as long as that part took, up to a second. The source frees the space afterwards.
 
 mod check;
 

@@ -5,6 +5,10 @@
 //! or refuses that command if it is the first. A request whose first reply is this refusal has
 //! therefore changed nothing and can be retried. Release 0.1.8 keeps executing after a refusal, but
 //! its error text is different.
+//!
+//! These commands need the time, and wait for up to a second: `TIME`, those that set or read a
+//! relative deadline, `XADD` with the ID `*`, and those that set or read an idle time in a consumer
+//! group. A transaction or script with one of them is refused whole, and `pcall` cannot catch that.
 
 use crate::mutex::lock;
 use chainring_commands::{Answer, Answers, NO_TIME};

@@ -1,4 +1,8 @@
 //! Stores the most recent slow commands, for `SLOWLOG`.
+//!
+//! Commands of a pipeline that are read and answered together get one entry, for the first of them,
+//! unless the threshold is 0. A transaction counts as `MULTI` and `EXEC`, and a script as one
+//! command.
 
 use crate::mutex::lock;
 use crate::resp::secrets::Secrets;
