@@ -210,7 +210,7 @@ fn models_and_tests_that_are_named_exist() {
     let mut found = Vec::new();
     for file in with_ending("md").iter().filter(|file| file.path != "CHANGELOG.md") {
         // Fields of INFO look like names of tests. Another test holds that page to the nodes.
-        let has_fields = file.path == "docs/operating/monitoring.md";
+        let has_fields = file.path == "docs/reference/monitoring.md";
         for (number, name) in markdown::named_tests(file).into_iter().filter(|_| !has_fields) {
             if !functions.contains(&name) && !words::OTHER_NAMES.contains(&name.as_str()) {
                 found.push(format!("{}:{number}: there is no test `{name}`", file.path));

@@ -1,9 +1,9 @@
-//! docs/operating/monitoring.md names exactly the `INFO` fields that nodes report.
+//! docs/reference/monitoring.md names exactly the `INFO` fields that nodes report.
 
 use crate::harness::{Cluster, Protocol, answer, eventually, keys};
 use std::collections::BTreeSet;
 
-const PAGE: &str = include_str!("../../docs/operating/monitoring.md");
+const PAGE: &str = include_str!("../../docs/reference/monitoring.md");
 
 /// The names in the first column of the tables under "INFO fields".
 fn documented() -> BTreeSet<String> {

@@ -9,7 +9,7 @@ use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
 const RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/monitoring/alerts.yml");
-const PAGE: &str = include_str!("../../docs/operating/monitoring.md");
+const PAGE: &str = include_str!("../../docs/reference/monitoring.md");
 
 /// The names of metrics in a text.
 fn names(text: &str) -> BTreeSet<&str> {
