@@ -2,9 +2,6 @@
 //!
 //! Nodes' times differ a little. So a chain stores the last time that an entry has used, and a ring
 //! stores it with the key's value. The next batch begins no earlier.
-//!
-//! For the agreed time, a node asks the others of its chain, or at most seven of a ring, once a
-//! second. A node of release 0.1.9 passes no time on, and counts the clocks of all chains.
 
 use std::cell::Cell;
 

@@ -3,7 +3,7 @@
 //! A release that changes what nodes send or store adds a level, and a method for each change. Code
 //! calls those methods and does not compare levels.
 //!
-//! Besides the features that have a method here, older releases differ in these ways:
+//! Older releases and levels differ in these ways, among others:
 //!
 //! - In 0.1.9, a backlog of requests also delays the detection of failures, and a blocked client at
 //!   another chain's node polls every 100 ms. At level 2, a ring's write takes two syncs.

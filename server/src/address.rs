@@ -1,9 +1,6 @@
 //! The address of a node as people write it: a host name or an IP address, and a port.
 //!
-//! A node resolves a peer's name at its start, and once a second while that peer has not answered
-//! for two seconds. A name without an address is a warning in `status`. If a name has several
-//! addresses, its node listens on the lowest and prefers IPv4, and the others try them in turn.
-//! `[::]` does not cover IPv4. Commands wait for a slow resolver, even beyond their `--timeout`.
+//! Commands wait for a slow resolver, even beyond their `--timeout`.
 
 use chainring_commands::internal::cold;
 use serde::{Deserialize, Serialize};

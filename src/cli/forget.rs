@@ -1,8 +1,8 @@
 //! `chainring forget`: removes a node that is no member from the cluster file.
 //!
-//! If the node was still a coordinator, a member that is not yet one takes over. When the first
-//! nodes of a chain are forgotten, it writes `min-copies` into the file, so that its default does
-//! not drop. `join` followed by `forget` has the same result as `replace`.
+//! If the node was still a coordinator, a member that is not yet one takes over, if there is any.
+//! When the first nodes of a chain are forgotten, it writes `min-copies` into the file, so that its
+//! default does not drop. `join` followed by `forget` has the same result as `replace`.
 
 use crate::cli::common::Where;
 use crate::cli::common::file::base_of;

@@ -4,8 +4,8 @@
 //! so `status` does not show it. It refuses to start beside an unfinished import, which it can see
 //! only with the permissions for `--follow`. If a node fails, it goes on at another.
 //!
-//! A plain copy of a replica fails unless that reaches its primary's offset within 5 s. It finds
-//! writes in the source's statistics, and warns if those cannot tell, as after a save.
+//! If the source of a plain copy is a replica, it must reach its primary's offset within 5 s. The
+//! copy detects concurrent writes by the source's statistics, and warns if a save has reset those.
 //!
 //! The commands of an append-only file have no checksum. A log that flushes or swaps databases
 //! needs an empty cluster.

@@ -1,10 +1,4 @@
 //! `chainring join`: adds a node to a cluster that may be running.
-//!
-//! A member that joins a chain, or returns to it, gets missed writes one part at a time: about
-//! 4 MiB, and at most 4,096 entries or about 24,000 rows. A part takes a round trip, plus the time
-//! to send and save it. At the end, new writes wait for up to 64 MiB of missed ones. A returning
-//! member copies all keys if the tail has just made a full copy itself, and nothing was written
-//! since.
 
 use crate::cli::common::Where;
 use crate::cli::common::members::{Change, fetch, spread};

@@ -3,7 +3,7 @@
 //! Every store gets the same keys and operations, and every write has a new value. Clients are
 //! spread over the nodes, except that Redis clients all use the primary, with one `WAIT` for each
 //! pipeline of writes. With `--rate`, latency counts from when a command was due. Without
-//! `--ordinary-network`, nodes send datagrams of 16 KiB.
+//! `--ordinary-network` or `--network`, nodes send datagrams of 16 KiB.
 //!
 //! Disk bytes are the `write_bytes` of `/proc/PID/io` of all nodes, divided by the writes. Stores
 //! commit in bulk, so that figure needs some 100,000 writes. With `--network`, one column divides

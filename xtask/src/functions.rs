@@ -14,8 +14,9 @@
 //! which slow nodes often get; `WRONG` is. `--seconds` can only add differences, and hide stale
 //! reasons.
 //!
-//! A function counts for the models even if only a property or a model's setup calls it. Closures
-//! have no marks. Nothing checks the reasons.
+//! A function counts for the models even if only a property or a model's setup calls it. Closures,
+//! constant functions, `Debug`, `Display` and what macros generate have no marks. Nothing checks
+//! the reasons.
 
 mod compare;
 mod instrument;

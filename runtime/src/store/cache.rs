@@ -2,8 +2,6 @@
 //!
 //! It saves a tree search and the verification of a page. Commits are immutable, so entries never
 //! go stale; the cache is dropped with its commit.
-//!
-//! It also notes empty ranges between tables, so that a search for a new key skips them.
 
 use hashbrown::HashTable;
 

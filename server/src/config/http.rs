@@ -1,8 +1,4 @@
 //! The key `http`: where a node serves its metrics, its probes and its live page.
-//!
-//! With a port in the setting, a node listens exactly there, or does not start. It answers `GET`,
-//! `HEAD` and `OPTIONS`. With `CHAINRING_HTTP_HOSTS`, other names get 403, except under `/health/`.
-//! A readiness probe gives up after 0.8 s, and the page shows a node as down after 0.4 s.
 
 use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -2,8 +2,7 @@
 //!
 //! The default of `memory` is divided among the cluster's nodes that have the same host, unless the
 //! node is alone in its cgroup. It ignores a cgroup's `memory.high`. Without a cgroup's limit, it
-//! is enough for the sizes that `[limits]` sets. A node counts only those settings of other nodes
-//! that it has heard since its own start.
+//! is enough for the sizes that `[limits]` sets.
 //!
 //! A node maps about 2 GiB besides its `memory` and its stores, and aborts if an allocation fails.
 //! While a large value is written, each member of a chain needs about 3.5 times its size, and the

@@ -1,11 +1,4 @@
 //! The collector and the sampling rate of a node's spans.
-//!
-//! Each node is a service named like `chainring-1`, with the attribute `chainring.cluster`, and
-//! times its spans by its own clock. A root span is an error if the operation timed out, or if its
-//! first command returned an error. `EVAL` appears as `EVALSHA`, and `EVAL_RO` as `EVALSHA_RO`.
-//!
-//! A request is retried three times after status 429, 502, 503 or 504. After a 404, `/v1/traces` is
-//! appended to the URL's path.
 
 use std::num::NonZeroU32;
 

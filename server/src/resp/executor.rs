@@ -15,8 +15,9 @@
 //! - A write was never sent: it was queued behind one that missed its deadline, `min-copies` is
 //!   above the chain's length, or on a ring its deadline passed before any replica was sent its
 //!   value.
-//! - It needs the time, and there is no agreed time. A script ends with a `TRYAGAIN` of its own. An
-//!   `UNSUBSCRIBE` cannot be confirmed.
+//! - The command needs the time, and the nodes have agreed on none.
+//! - A script ends with a `TRYAGAIN` error of its own.
+//! - An `UNSUBSCRIBE` cannot be confirmed by its deadline.
 //! - The node is busy with other large replies, or has too many commands under way.
 
 mod admission;

@@ -1,10 +1,5 @@
 //! Key lookup, listing and expiry on a ring, where each key is a separate replicated register and a
 //! command uses only one key.
-//!
-//! A write can answer `UNKNOWN` before its deadline, if more than `recent` (16) other batches of
-//! writes to its key succeed between two of its attempts. So can the loser of a race for an absent
-//! key, if one of its replicas is slow or distant. A lost message of a write is sent again after
-//! about a second for each MiB.
 
 use super::backend::{Stored, encoded};
 use super::executor::{Executor, RunOptions};

@@ -1,9 +1,8 @@
 //! The chains that a command without keys concerns.
 //!
-//! With `cluster-mode`, a `SCAN` during which a move ends goes on through all chains, and such a
-//! flush answers `UNKNOWN`. What a client publishes on a `__keyspace@` or `__keyevent@` channel
-//! counts as a notification of chain 1. While a chain is down, `CLUSTER` reports its slots as
-//! failed.
+//! With `cluster-mode`, a `SCAN` during which a move ends goes on through all chains, and a flush
+//! during which a move ends answers `UNKNOWN`. What a client publishes on a `__keyspace@` or
+//! `__keyevent@` channel counts as a notification of chain 1.
 
 use super::mode::Mode;
 use chainring_commands::shard_map::ShardMap;

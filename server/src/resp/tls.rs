@@ -7,8 +7,8 @@
 //! A plaintext client of a TLS-only port gets a readable error. Such a client is recognized by its
 //! first byte, since no command starts like a TLS handshake.
 //!
-//! An expired certificate never replaces a valid one. A connection with TLS 1.2 and AES-GCM cannot
-//! renew its keys, and is closed after about 16 million records, so clients should prefer TLS 1.3.
+//! A connection with TLS 1.2 and AES-GCM cannot renew its keys, and is closed after about 16
+//! million records, so clients should prefer TLS 1.3.
 
 mod certificates;
 mod refusals;

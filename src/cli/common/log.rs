@@ -4,8 +4,8 @@
 //! reason to end. The filter's own parser does not find such mistakes. It takes `inof` for the name
 //! of a target, and then logs only what comes from that target, which is nothing.
 //!
-//! At `info` and quieter levels, `chainring::operations` is off unless it is named. It logs an
-//! operation at the node that received it (info), and at every replica (debug).
+//! The target `chainring::operations` logs an operation at the node that received it (info), and at
+//! every replica (debug).
 
 use crate::cli::common::secret;
 use chainring::tell;

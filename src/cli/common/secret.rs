@@ -1,6 +1,6 @@
 //! Passwords as people type and save them: in variables, in files, and on standard input.
 //!
-//! Spaces and quotes are part of a password. An empty variable counts as unset.
+//! Spaces and quotes are part of a password.
 
 use chainring::files;
 use std::env;

@@ -5,7 +5,7 @@
 //! - the source has had no write in that time, apart from expiry;
 //! - the source is a primary, or has reached the offset of its primary (`--partial` accepts a
 //!   primary that cannot be reached);
-//! - no replica that has left the source during this run was promoted;
+//! - no replica that has left the source during this import was promoted;
 //! - the clocks agree within 2 s, or no key has a deadline, or `--partial` is given;
 //! - each database has as many keys on both sides, allowing for clients' keys, for expiry and for
 //!   `--replace`. This is skipped if something was left out, or if the source has expiring fields.

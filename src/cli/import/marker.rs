@@ -4,7 +4,8 @@
 //! restores without them.
 //!
 //! The keys start with `chainring:restoring:`. A second restore waits up to 20 s, and then fails. A
-//! user without these keys must run one restore at a time, and `FLUSHALL` before a second attempt.
+//! user without these keys must run one restore at a time, and send `FLUSHALL` before a second
+//! attempt.
 
 use crate::cli::common::archive::Manifest;
 use crate::cli::common::pages::{self, PATIENCE};

@@ -1,13 +1,7 @@
 //! What the nodes report of themselves: problems, which count in the verdict; warnings; and their
 //! versions and users, which are compared.
 //!
-//! A chain's members compare their data 4,096 keys or 1 MiB at a time, every one to ten seconds.
-//! With `retain-bytes = 0`, two members compare only when they have committed the same writes.
-//!
-//! Members compare their speed every 2 s. Their links are compared only under QUIC, among three or
-//! more members, and not while one of a member's links is full. A ring names no slow member.
-//!
-//! Further warnings are of users that differ, a certificate that expires within 28 days, a single
+//! There are warnings about users that differ, a certificate that expires within 28 days, a single
 //! coordinator for three or more members, too large a `memory`, and a changed file that a node has
 //! not applied. A cluster on a single machine gets no warning about that machine.
 

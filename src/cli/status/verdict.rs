@@ -6,9 +6,10 @@
 //! cannot be written. A node that this machine cannot ask counts as long as its peers hear it, and
 //! the cluster is degraded at best.
 //!
-//! A chain is also down if it has pending writes and commits nothing for 3 s. A ring is only
-//! degraded for the few seconds until its failed nodes are suspected. After a start or a pause, a
-//! ring is healthy once the replica has compared all its keys with the others.
+//! A chain is also down if it has pending writes and commits nothing for 3 s. A ring that has lost
+//! most replicas of some keys may count as degraded, and not as down, for the few seconds until
+//! those nodes are suspected. After a start or a pause, a ring is healthy once the replica has
+//! compared all its keys with the others.
 
 use super::absence::Absences;
 use super::links::Links;

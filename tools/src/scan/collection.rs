@@ -1,6 +1,4 @@
 //! Reads a list, a hash, a set or a sorted set page by page, and writes it in pieces.
-//!
-//! A piece has at most 1,000 elements or 1 MiB, or one longer value.
 
 use super::memory::Memory;
 use super::{Export, Failure};

@@ -1,7 +1,7 @@
 //! The parameters of endpoints and connections.
 //!
 //! A packet counts as lost when it is a quarter of a round trip late, however many have overtaken
-//! it. Connections use QUIC version 1, and ids of six bytes.
+//! it.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,6 +4,8 @@
 //! UDP links. They do so while the page is open or a ring's readiness is probed, and a chain's
 //! members also to compare themselves. A request is an empty message. A response is a JSON object
 //! of `INFO` fields, so that nodes of different versions can read it.
+//!
+//! The page shows a node as down when it has not answered for 0.4 s.
 
 use super::source::{Fields, Source};
 use crate::config::NodeConfig;

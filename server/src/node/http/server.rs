@@ -2,6 +2,9 @@
 //! connection.
 //!
 //! The size of a request, the life of a connection and the number of connections are bounded.
+//!
+//! It answers `GET`, `HEAD` and `OPTIONS`. With `CHAINRING_HTTP_HOSTS`, a request for a host name
+//! that is not listed gets 403, except under `/health/`. IP addresses are always served.
 
 use crate::tasks::SpawnBoxed;
 use std::borrow::Cow;

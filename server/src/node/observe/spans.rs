@@ -4,6 +4,10 @@
 //! sampling decision, the trace id, and the id of the gateway's span, which is the parent of the
 //! replicas' spans. The actors are therefore unaware of tracing. Spans never contain keys or
 //! values.
+//!
+//! Each node is a service named like `chainring-1`, with the attribute `chainring.cluster`, and
+//! times its spans by its own clock. A root span is an error if the operation timed out, or if its
+//! first command returned an error. `EVAL` appears as `EVALSHA`, and `EVAL_RO` as `EVALSHA_RO`.
 
 mod export;
 

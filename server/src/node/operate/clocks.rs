@@ -2,6 +2,9 @@
 //!
 //! This module supplies the actor's inputs, carries its messages and publishes its time. The actor
 //! knows each node by its number.
+//!
+//! A node asks the others of its chain, or at most seven of a ring, once a second. A node of
+//! release 0.1.9 passes no time on, and counts the clocks of all chains.
 
 mod report;
 

@@ -8,6 +8,10 @@
 //!
 //! This only changes which nodes clients are directed to, and affects no operation: see
 //! [`Service::is_cut_off`](crate::resp::Service::is_cut_off).
+//!
+//! A node that is cut off closes open connections once their commands are answered, and new ones
+//! within a second after an operation misses its deadline. `ROLE` and `INFO` then say `slave`, and
+//! `CLUSTER` reports `cluster_state:fail`.
 
 use super::{Context, Operate};
 use crate::config::{Cluster, NodeConfig};

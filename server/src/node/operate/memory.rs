@@ -2,6 +2,8 @@
 //!
 //! Each run carries the smallest setting, by which the head limits its commands. So the head's
 //! verdict depends on the run alone, and a trace replays it.
+//!
+//! A node counts only the settings that it has heard since its own start.
 
 use super::greeting::MEMORY;
 use super::{Context, Operate};

@@ -3,6 +3,9 @@
 //!
 //! A member is compared with the worst of the chain without it. So nobody is named if all are
 //! distant, and a distant member's neighbours are not named with it.
+//!
+//! Members compare their figures every 2 s. Links are compared only under QUIC, among three or more
+//! members, and not while one of a member's links is full. A ring names no slow member.
 
 use crate::status::{MeasuredLink, NodeHealth};
 use chainring_commands::internal::cold;

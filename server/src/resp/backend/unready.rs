@@ -1,8 +1,4 @@
 //! The one notion of a ready node, which `/health/ready`, `INFO`, `SENTINEL` and `CLUSTER` share.
-//!
-//! A node that is cut off closes open connections once their commands are answered, and new ones
-//! within a second after an operation misses its deadline. `ROLE` and `INFO` then say `slave`, and
-//! `CLUSTER` reports `cluster_state:fail`.
 
 /// Why a node is not ready. A ready node is a full member, and can serve every command.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -14,7 +14,8 @@
 //! - Queuing a write's invalidations takes a second, or a write with `NOLOOP` answers `UNKNOWN`.
 //! - The node has been unable to follow some chain for 3 s, and again every 3 s, as after a failed
 //!   link or during a long command. A cluster of one node has no such timeout.
-//! - The member fails at which it reads another chain's changes, or it is 16 MiB of them behind.
+//! - The member from which the node reads another chain's changes fails, or the node is 16 MiB of
+//!   changes behind. These two do not always cause it.
 //! - The scripts of one log entry read over 256 KiB of key names, or one entry of another chain
 //!   changes over 240 KiB of them. With `BCAST`, a key of over 384 bytes is deleted.
 //!

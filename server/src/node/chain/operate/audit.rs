@@ -1,6 +1,9 @@
 //! Runs the [auditor](chainring_model::chain::audit), which compares this replica's data with the
 //! other members'. Each round checks one key range, at most once per second. Rows are read from a
 //! snapshot on a separate thread.
+//!
+//! A range has at most 4,096 keys or 1 MiB, and rounds are one to ten seconds apart. With
+//! `retain-bytes = 0`, two members compare only when they have committed the same writes.
 
 use super::digests::{BUCKETS, Range};
 use super::lineage::Lineage;

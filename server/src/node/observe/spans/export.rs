@@ -2,6 +2,9 @@
 //!
 //! A dedicated thread exports the spans, and sleeps while the queue is empty. The node never waits
 //! for this thread: spans that cannot be queued or delivered are dropped.
+//!
+//! A request is retried three times after status 429, 502, 503 or 504. After a 404, `/v1/traces` is
+//! appended to the URL's path, unless that ends so already.
 
 use super::Span;
 use crate::config::Otlp;
