@@ -5,8 +5,7 @@
 //!
 //! A peer is unresponsive after two seconds of silence. A name without an address is a warning in
 //! `status`. If a name has several addresses, its node listens on the lowest and prefers IPv4, and
-//! the others try them in turn. A node does not start if no name has an address of the IP version
-//! of its `udp-listen`: `[::]` does not cover IPv4.
+//! the others try them in turn. A `udp-listen` of `[::]` does not cover IPv4.
 
 use super::Membership;
 use crate::address::Address;
