@@ -1,4 +1,6 @@
 //! The address of a node as people write it: a host name or an IP address, and a port.
+//!
+//! Commands wait for a slow resolver, even beyond their `--timeout`.
 
 use chainring_commands::internal::cold;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,9 @@
 //! What the nodes report of themselves: problems, which count in the verdict; warnings; and their
 //! versions and users, which are compared.
+//!
+//! There are warnings about users that differ, a certificate that expires within 28 days, a single
+//! coordinator for three or more members, too large a `memory`, and a changed file that a node has
+//! not applied. A cluster on a single machine gets no warning about that machine.
 
 use super::ask::{Answer, Probed};
 use super::verdict::{State, Verdict};

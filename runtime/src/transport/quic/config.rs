@@ -1,4 +1,7 @@
 //! The parameters of endpoints and connections.
+//!
+//! A packet counts as lost when it is a quarter of a round trip late, however many have overtaken
+//! it.
 
 use std::sync::Arc;
 use std::time::Duration;

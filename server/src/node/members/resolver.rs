@@ -2,6 +2,10 @@
 //!
 //! Each lookup runs on its own thread, so slow DNS blocks neither the node nor other lookups. A
 //! responsive peer keeps its address even if its DNS record changes.
+//!
+//! A peer is unresponsive after two seconds of silence. A name without an address is a warning in
+//! `status`. If a name has several addresses, its node listens on the lowest and prefers IPv4, and
+//! the others try them in turn. A `udp-listen` of `[::]` does not cover IPv4.
 
 use super::Membership;
 use crate::address::Address;
