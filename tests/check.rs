@@ -239,15 +239,13 @@ fn a_system_that_cannot_be_built_gets_a_sentence() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
-fn the_models_of_components_hold_with_the_states_that_the_manual_has() {
-    let page = include_str!("../docs/verification.md");
+fn the_models_of_components_hold_with_their_pinned_states() {
     let reports = json(&words("check components --json"));
     let all = chainring_proofs::components::all();
     assert_eq!(reports.as_array().map(Vec::len), Some(all.len()));
     for (report, system) in reports.as_array().into_iter().flatten().zip(all) {
-        let (name, states) = (system.name, grouped(system.states));
+        let name = system.name;
         assert_eq!(report["unique_states"], system.states, "{name}");
-        assert!(page.contains(&format!("| `{name}` | {states} |")), "{name}: {states}");
         for verdict in report["properties"].as_array().expect("a list") {
             let property = verdict["property"].as_str().expect("a name");
             assert_eq!(verdict["stands"], true, "{name}: {property}");

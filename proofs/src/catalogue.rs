@@ -141,20 +141,16 @@ impl Entry {
             | Subject::Witnesses(_)
             | Subject::Front(_) => return None,
         };
-        let loses_refusals = matches!(
-            &self.subject,
-            Subject::Ring(it) if !self.traffic(it).has_groups() && it.may_outbid(Traffic::Single)
-        );
         let absent = [
             (!has_batches).then_some("batches"),
             (coordinators == 0).then_some("coordinators"),
             (coordinators > 0 && !is_reconfigurable).then_some("changeable coordinators"),
         ];
         let off = absent.into_iter().flatten().chain(off.into_iter().map(Feature::name));
-        Some(off.chain(loses_refusals.then_some("late refusals")).collect())
+        Some(off.collect())
     }
 
-    /// Returns what the clients of this model of a ring send, and what its network delivers.
+    /// Returns whether this model of a ring has groups and late refusals.
     pub(crate) fn traffic(&self, setup: &ring::Setup) -> Traffic {
         let has_groups = match self.name {
             name if custom::is_custom(name) => setup.is_shipped() || custom::has_groups(name),

@@ -1,0 +1,59 @@
+//! Holds `docs/reference/models.md` to the catalogue. `cargo xtask regen reference` writes the page.
+
+use chainring_proofs::catalogue::{self, Effort, Entry};
+use chainring_proofs::{components, record};
+
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/models.md");
+
+const HEAD: &str = "\
+# Models
+
+`cargo xtask regen reference` writes this page from the code. [Verification](../verification.md)
+says what the models assume and prove. `chainring check -v NAME` prints a model's properties, and
+`chainring check --list` the features that it switches off.
+";
+
+fn with_commas(number: usize) -> String {
+    match number / 1000 {
+        0 => number.to_string(),
+        thousands => format!("{},{:03}", with_commas(thousands), number % 1000),
+    }
+}
+
+fn section(title: &str, rows: impl Iterator<Item = (&'static str, Option<usize>, String)>) -> String {
+    let mut text = format!("\n## {title}\n\n| model | unique states | bounds |\n|---|--:|---|\n");
+    for (name, states, bounds) in rows {
+        let states = states.map_or("-".to_string(), with_commas);
+        text += &format!("| `{name}` | {states} | {} |\n", bounds.replace('|', "\\|"));
+    }
+    text
+}
+
+fn of_actors(title: &str, entries: impl Iterator<Item = Entry>) -> String {
+    let states = |name| record::of(name).map(|it| it.unique_states);
+    section(title, entries.map(|it| (it.name, states(it.name), it.configuration())))
+}
+
+fn page() -> String {
+    let of = |effort| catalogue::all().into_iter().filter(move |it| it.effort == effort);
+    let components = components::all().into_iter();
+    let components = components.map(|it| (it.name, Some(it.states), it.configuration.to_string()));
+    [
+        HEAD.to_string(),
+        of_actors("Default models of the protocols", of(Effort::Default)),
+        section("Default models of other components", components),
+        of_actors("Liveness", catalogue::endings().into_iter()),
+        of_actors("Deep models", of(Effort::Deep)),
+        of_actors("Models that are explored only in part", of(Effort::Partial)),
+    ]
+    .concat()
+}
+
+#[test]
+fn the_page_lists_each_model_with_its_states_and_bounds() {
+    if std::env::var_os("UPDATE").is_some() {
+        std::fs::write(PAGE, page()).unwrap();
+    }
+    let is_current = std::fs::read_to_string(PAGE).is_ok_and(|text| text == page());
+    assert!(is_current, "run `cargo xtask regen reference`");
+}
