@@ -1,7 +1,6 @@
 //! `chainring check`: walks, stateright's checker, and what a model switches off.
 
 use crate::harness::run;
-use chainring_proofs::checker::run::grouped;
 use chainring_proofs::claim;
 use serde_json::Value;
 
@@ -159,7 +158,7 @@ fn the_list_says_what_a_model_switches_off() {
     assert!(listed("chain-shipped").contains("[nothing off]\n"));
     assert!(listed("ring-shipped-join").contains("[nothing off]\n"));
     assert!(listed("ring-shipped").contains("[off: groups]\n"));
-    let off = "[off: coordinators, deadlines, rejoin delay, purges, repairs, rewrites, groups, late refusals]\n";
+    let off = "[off: coordinators, deadlines, rejoin delay, purges, repairs, rewrites, groups, late refusals, awaited promises]\n";
     assert!(listed("ring-rider").contains(off), "{}", listed("ring-rider"));
 }
 

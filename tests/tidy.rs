@@ -7,6 +7,8 @@
 mod files;
 #[path = "tidy/markdown.rs"]
 mod markdown;
+#[path = "tidy/models.rs"]
+mod models;
 #[path = "tidy/references.rs"]
 mod references;
 #[path = "tidy/rust.rs"]

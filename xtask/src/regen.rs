@@ -23,7 +23,8 @@ cargo xtask regen mutation               proofs/data/mutation.tsv: `cargo xtask 
 cargo xtask regen redis-suite [SOURCE]   tests/redis-suite/README.md; clones Redis, and needs Tcl";
 
 /// The files that are written in moments, once the tests are built.
-const QUICK: [&str; 6] = ["commands", "configuration", "reference", "picture", "transcript", "golden"];
+const QUICK: [&str; 6] =
+    ["commands", "configuration", "reference", "picture", "transcript", "golden"];
 
 /// The heads of the tables that `commands_md` fills in.
 const COMMAND_TABLES: &str = "| where | what is different |\n\n\
@@ -50,7 +51,7 @@ fn regenerate(name: &str, arguments: &[String]) -> Anything<()> {
             Ok(())
         }
         ("configuration", []) => run(test(&["--lib", "config::reference"]).env("UPDATE", "1")),
-        ("reference", []) => run(test(&["--test", "tidy", "reference"]).env("UPDATE", "1")),
+        ("reference", []) => run(test(&["--test", "tidy", "models::"]).env("UPDATE", "1")),
         ("picture", []) => {
             let draw = ["draw", "--mutant", "no lease wait", "--out", "docs/stale-read.svg"];
             run(Command::new(program()?).current_dir(root()).args(draw))

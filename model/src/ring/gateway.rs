@@ -65,7 +65,7 @@ pub struct Gateway<S, M = Intact> {
     /// Whether a refusal raises the ballot counter even if its attempt has ended.
     pub(super) heeds_late_refusals: bool,
     /// Whether the write of an absent key waits for the promises of all replicas.
-    pub(super) awaits_promises: bool,
+    awaits_promises: bool,
     limits: Limits,
     mechanisms: M,
     rules: Rules,
@@ -95,7 +95,8 @@ pub struct ProposerState<S> {
     pub kept: BTreeMap<kv::Key, PiggybackedPrepare>,
     /// The feature level that the gateway's process has stored. Invariant: only grows.
     pub level: u32,
-    /// The replicas whose promises the writes of absent keys do not wait for. Not saved.
+    /// The replicas whose promises the writes of absent keys do not wait for. Not saved. Invariant:
+    /// [`Timer::Forget`] is set while this is not empty.
     pub late: BTreeSet<Id>,
 }
 
@@ -498,13 +499,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         Promise { id, ballot: of, accepted, voted, content }: Promise,
         out: &mut Out<Actor<S, M>>,
     ) {
-        absent::note_promise(state, src, id);
         match state.pending(&id) {
             Some(Pending { phase: Phase::Preparing { ballot, promised, .. }, .. })
                 if *ballot == of && !promised.contains(&src) => {}
             _ => return,
         }
         let state = state.to_mut();
+        state.late.remove(&src);
         let Some(pending) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Preparing { promised, accepted: highest, content: newest, agreed, .. } =
             &mut pending.phase
@@ -733,7 +734,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             }
             Timer::Deadline(lane) => self.on_deadline(id, state, *lane, out),
             Timer::Follow => self.on_follow(state, out),
-            Timer::Forget => state.to_mut().kept.clear(),
+            Timer::Forget => {
+                let state = state.to_mut();
+                state.kept.clear();
+                state.late.clear();
+            }
             // Timers of other actors.
             Timer::Sweep
             | Timer::Fetch

@@ -153,9 +153,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 Some(Phase::Preparing { ballot, promised, .. })
                     if ballot == of && !promised.contains(&src)
             );
-            // The promise would show that its sender is no longer late.
-            let is_news = self.awaits_promises && state.is_newest(id);
-            is_past(id) && !is_awaited && !is_news
+            is_past(id) && !is_awaited
         };
         let is_needless_vote = |Accepted { id, ballot: of }: &Accepted| {
             is_past(id)

@@ -2,8 +2,8 @@
 //!
 //! The gateway's own wait is short: see `ring/gateway/absent.rs`. A node extends it for a replica
 //! that is about as near as the quorum, because a busy moment there would otherwise leave the
-//! outcome of a race unknown. It stops doing so for a replica that keeps being slow, and measures
-//! one attempt at a time to find that out.
+//! outcome of a race unknown. It stops doing so for a replica that is silent, or that keeps being
+//! slow. To find that out, it measures one attempt at a time.
 
 use super::link::{LONG, Network};
 use crate::ring::Ballot;
@@ -28,6 +28,8 @@ pub(super) struct Patience(BTreeMap<Id, Measured>);
 struct Measured {
     /// The attempt that is being measured, and when it had its quorum.
     attempt: Option<(Ballot, Duration)>,
+    /// The earliest quorum that has waited for the replica since its last promise.
+    silent_since: Option<Duration>,
     /// The delays of the slow promises since the last prompt one.
     cost: Duration,
 }
@@ -51,8 +53,9 @@ impl Patience {
             if measured.attempt.is_none_or(|(_, began)| began + BUDGET < since) {
                 measured.attempt = Some((ballot, since));
             }
+            let silent_since = *measured.silent_since.get_or_insert(since);
             if measured.cost < BUDGET {
-                until = Some(since + MAX_WAIT);
+                until = until.max(Some(since.min(silent_since) + MAX_WAIT));
             }
         }
         until
@@ -66,6 +69,7 @@ impl Patience {
         now: Duration,
     ) {
         let Some(measured) = self.0.get_mut(&replica) else { return };
+        measured.silent_since = None;
         let answered = measured.attempt.take_if(|(ballot, _)| of.any(|it| it == *ballot));
         let Some((_, since)) = answered else { return };
         let delay = now.saturating_sub(since);
@@ -85,7 +89,7 @@ mod tests {
     /// Returns whether an attempt that has its quorum at `since` waits for replica 2.
     fn waits(this: &mut Patience, since: u64) -> bool {
         let until = this.until(ballot(since), ms(since), [2.into()].into_iter(), ms(0), &[0; 4]);
-        until.inspect(|until| assert_eq!(*until, ms(since + 100))).is_some()
+        until > Some(ms(since))
     }
 
     fn answers(this: &mut Patience, since: u64, delay: u64) {
@@ -108,8 +112,8 @@ mod tests {
     fn a_replica_that_stays_slow_is_not_awaited_until_it_is_prompt_again() {
         let mut this = Patience::default();
         for since in [0, 500] {
-            assert!(waits(&mut this, since) && waits(&mut this, since + 490));
-            answers(&mut this, since + 490, 1);
+            assert!(waits(&mut this, since) && waits(&mut this, since + 90));
+            answers(&mut this, since + 90, 1);
             answers(&mut this, since, 500);
         }
         for (since, delay) in [(1000, 21), (1100, 20)] {
@@ -117,6 +121,19 @@ mod tests {
             answers(&mut this, since, delay);
         }
         assert!(waits(&mut this, 1200));
+    }
+
+    #[test]
+    fn a_silent_replica_costs_one_wait_until_it_promises_again() {
+        let mut this = Patience::default();
+        assert_eq!(
+            [0, 99, 100, 5000].map(|since| waits(&mut this, since)),
+            [true, true, false, false]
+        );
+        answers(&mut this, 7, 5000);
+        assert!(waits(&mut this, 6000));
+        let missing = [2.into()].into_iter();
+        assert_eq!(this.until(ballot(1), ms(5990), missing, ms(0), &[0; 4]), Some(ms(6090)));
     }
 
     #[test]

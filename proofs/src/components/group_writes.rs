@@ -32,14 +32,14 @@ fn of_memory() -> [System; 6] {
             "group-writes",
             "3 nodes with slow disks, of which 1 crashes once; 1 group that writes a key which \
              they have, and a new one; 1 attempt; no resend",
-            6_207,
+            5_096,
             writes,
             &[],
         ),
         System::new(
             "group-rivals",
             "1 node with a slow disk, which crashes once; 2 gateways write 1 key, with 2 attempts",
-            37_693,
+            20_503,
             rivals,
             &[
                 ("a restarted node has no fence", AcceptFenced, Claim::Linearizable.name()),
@@ -51,7 +51,7 @@ fn of_memory() -> [System; 6] {
             "group-stop",
             "1 node, which is told that it stops, and crashes twice; 2 gateways write 1 key; 1 \
              attempt; no resend",
-            5_324,
+            4_965,
             stop,
             &[(
                 "a node lowers its ceiling with promises in memory",
@@ -63,7 +63,7 @@ fn of_memory() -> [System; 6] {
             "group-crash",
             "2 nodes with slow disks, of which 1 crashes once; 2 gateways write 1 key, one of \
              them without a group; 1 attempt; no resend",
-            4_949,
+            4_401,
             crash,
             &[],
         ),
@@ -93,9 +93,9 @@ fn of_levels_and_limits() -> [System; 3] {
     [
         System::new(
             "group-upgrade",
-            "2 nodes with slow disks, of which 1 crashes once; it and the gateway learn of the \
-             feature level at any time; 1 group that writes 2 keys; 1 attempt; no resend",
-            1,
+            "1 node with a slow disk, which crashes once; it and 1 of 2 gateways learn of the \
+             feature level at any time; 3 writes of 1 key; 1 attempt; no resend",
+            6_371,
             upgrade,
             &[],
         ),
@@ -103,15 +103,15 @@ fn of_levels_and_limits() -> [System; 3] {
             "group-downgrade",
             "1 node below the feature level of groups, which restarts once as an earlier release; \
              2 gateways above that level write 1 key; 1 attempt; no resend",
-            1,
+            198,
             downgrade,
             &[("promises stay in memory below their level", (), Claim::Linearizable.name())],
         ),
         System::new(
             "group-limits",
-            "2 nodes with slow disks, of which 1 crashes once; 2 groups of 2 keys, of which 1 is \
-             too large; each other limit is crossed by the second key; 1 attempt; no resend",
-            1,
+            "1 node with a slow disk, which crashes once; 2 groups of 2 keys; 1 content is too large \
+             for a group, and 2 keys cross each other limit; 1 attempt; no resend",
+            2_136,
             limits,
             &[],
         ),
@@ -199,16 +199,18 @@ fn purge(without: Option<MemoryRule>) -> Model {
 }
 
 pub(crate) fn upgrade(without: Option<MemoryRule>) -> Model {
-    let mut client = Client::new(0, [COUNT]);
-    client.ops.push(("y".into(), COUNT));
-    let setup = Setup::new([client]).of_two().attempts(1).crashes(1, Mortal::Nodes).syncs();
+    let setup = Setup::new([Client::new(0, [COUNT, COUNT]), Client::new(1, [COUNT])]).attempts(1);
+    let setup = Setup { nodes: 1, ring: vec![0], ..setup }.crashes(1, Mortal::Nodes).syncs();
     let is_understood = Property::always("a gateway keeps to its level", |_, state: &Searched| {
-        let Some(ActorState::Gateway(gateway)) = state.system.states().nth(2) else { return true };
-        state.system.messages().all(|it| it.src != 2.into() || it.msg.level() <= gateway.level)
+        let Some(ActorState::Gateway(gateway)) = state.system.states().nth(1) else { return true };
+        state.system.messages().all(|it| it.src != 1.into() || it.msg.level() <= gateway.level)
     });
-    without_resends(searched(&setup, Variant { behind: &[0, 2], ..lacking(without) }))
+    let has_learned = Property::sometimes("a gateway begins to send groups", |_, it: &Searched| {
+        it.system.messages().any(|it| it.src == 1.into() && it.msg.level() > 1)
+    });
+    without_resends(searched(&setup, Variant { behind: &[0, 1], ..lacking(without) }))
         .property(is_understood)
-        .property(shares_a_proposal())
+        .property(has_learned)
         .property(restarts_with_fence())
 }
 
@@ -223,7 +225,8 @@ fn downgrade(mutant: Option<()>) -> Model {
 fn limits(without: Option<MemoryRule>) -> Model {
     let mut client = Client::new(0, []);
     client.ops = ["x", "y", "x", "z"].map(|key| (key.into(), COUNT)).into();
-    let setup = Setup::new([client]).of_two().planted(0..2, Planted::value(0, "9"));
+    let setup = Setup { nodes: 1, ring: vec![0], ..Setup::new([client]) };
+    let setup = setup.planted([0], Planted::value(0, "9"));
     let setup = setup.attempts(1).crashes(1, Mortal::Nodes).syncs();
     let is_too_large = Property::sometimes("a content travels alone", |_, state: &Searched| {
         state.system.messages().any(|it| matches!(it.msg, Message::Prepare(_)))

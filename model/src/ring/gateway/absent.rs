@@ -8,24 +8,26 @@
 //!
 //! While all promises show an absent key, a gateway therefore waits for the other replicas. If they
 //! do not answer in time they are *late*, and no write waits for them. A replica is awaited again
-//! once it answers the newest operation of a request slot. So a dead replica costs one wait, and a
-//! distant one at most [`WAIT`] for each new key. Safety needs only the quorum.
+//! once one of its promises arrives in time to count, or else after a second. So a dead or a distant
+//! replica costs one short wait each second. Safety needs only the quorum.
 
 use super::{Gateway, Pending, Phase, ProposerState};
 use crate::kv::OpId;
 use crate::mechanism::Mechanisms;
 use crate::ring::place::position;
-use crate::ring::{Actor, Ballot, Key, Row};
+use crate::ring::{Actor, Ballot, Key, Row, Timer};
 use crate::session::Sessions;
 use crate::store::Store;
 use stateright::actor::{Id, Out};
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long a gateway waits for further promises once it has a quorum. A node waits longer for a
 /// replica that is as near as the quorum: see `shaping/patience.rs`.
 pub(super) const WAIT: Duration = Duration::from_millis(1);
+
+/// How long a replica stays late at most, in a gateway that has no piggybacked prepares to forget.
+const LATE_FOR: Duration = Duration::from_secs(1);
 
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Returns the replicas whose promises an attempt still waits for, if a quorum has promised.
@@ -55,6 +57,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         replicas: BTreeSet<Id>,
         out: &mut Out<Actor<S, M>>,
     ) {
+        if state.has_nothing_to_forget() {
+            out.set_timer(Timer::Forget, LATE_FOR..LATE_FOR);
+        }
         state.late.extend(replicas);
         let ids = state.lanes.iter().map(|(lane, slot)| state.op_id(gateway, *lane, slot.seq));
         let ready = ids.filter(|id| self.awaited(state, *id).is_some_and(|it| it.is_empty()));
@@ -66,10 +71,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     }
 }
 
-/// Awaits a late replica again if its promise is for the newest operation of a request slot.
-pub(super) fn note_promise<S: Clone>(state: &mut Cow<'_, ProposerState<S>>, replica: Id, id: OpId) {
-    if state.late.contains(&replica) && state.is_newest(&id) {
-        state.to_mut().late.remove(&replica);
+impl<S> ProposerState<S> {
+    /// Returns whether [`Timer::Forget`] has no work, and so may not be set.
+    pub(super) fn has_nothing_to_forget(&self) -> bool {
+        self.kept.is_empty() && self.late.is_empty()
     }
 }
 

@@ -7,7 +7,7 @@
 //!
 //! Below the feature level [`GROUPS`] some replicas cannot decode a group, so its keys go alone.
 
-use super::{Gateway, Pending, Phase, ProposerState, absent};
+use super::{Gateway, Pending, Phase, ProposerState};
 use crate::kv::OpId;
 use crate::mechanism::Mechanisms;
 use crate::ring::group::{KeyPrepare, PromiseKeys};
@@ -74,7 +74,6 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let are_others_unasked = Some(src) == self.own && is_synced && state.view.is_stable();
         for promise in promises {
             let op = promise.id;
-            absent::note_promise(state, src, op);
             let Some(highest) = state.awaits(op, promise.ballot, src) else { continue };
             if promise.content.is_none() && highest < promise.accepted {
                 self.ask(state, op, &mut singles); // the content is large

@@ -103,6 +103,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         out: &mut Out<Actor<S, M>>,
     ) {
         let Some(keep) = self.timeouts.keep else { return };
+        let needs_timer = state.has_nothing_to_forget();
         let Some(Pending { key, phase, .. }) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Accepting { ballot, content, rider, .. } = phase else { return };
         if !content.takes_rider(id.gateway)
@@ -111,7 +112,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         {
             return;
         }
-        if state.kept.is_empty() {
+        if needs_timer {
             out.set_timer(Timer::Forget, keep..keep);
         }
         let ballot = Ballot { n: state.n + 1, ..*ballot };

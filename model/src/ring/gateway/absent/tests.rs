@@ -57,21 +57,44 @@ fn one_timeout_ends_all_waits_for_a_replica_and_their_proposals_share_a_message(
     assert_eq!(late(&gateway), [2]);
 }
 
-#[test]
-fn a_late_replica_is_not_awaited_until_it_answers_a_newest_operation() {
+/// Returns a gateway that has proposed `x` without replica 2, and has one promise for `y`.
+fn without_the_third() -> Lone {
     let mut gateway = creating();
     for (replica, key) in [(0, 0), (1, 0), (0, 1)] {
         proposed(&mut gateway, replica, absent(key, 0));
     }
     let sent = gateway.fires(Timer::Resend(0));
     assert!(sent.iter().all(|(_, msg)| msg.proposals().len() == 1), "`y` has no quorum");
-    assert_eq!(proposed(&mut gateway, 1, absent(1, 0)), [1]);
+    gateway
+}
 
-    let of_an_earlier_one = Promise { id: OpId { seq: 0, ..id(0) }, ..absent(0, 0) };
-    assert!(gateway.ignores(2, Message::Promise(of_an_earlier_one)));
-    for in_time in [Message::Promise(absent(0, 0)), promises(vec![promise(0, None, None)], true)] {
-        let before = gateway.state.clone();
-        assert_eq!((gateway.hears(2, in_time), late(&gateway)), (vec![], vec![]));
-        gateway.state = before;
+#[test]
+fn a_late_replica_is_not_awaited_until_that_is_forgotten() {
+    let mut gateway = without_the_third();
+    assert_eq!(proposed(&mut gateway, 1, absent(1, 0)), [1]);
+    assert!(gateway.ignores(2, Message::Promise(absent(1, 0))));
+    gateway.fires(Timer::Forget);
+    assert!(late(&gateway).is_empty());
+}
+
+#[test]
+fn a_replica_whose_promise_counts_is_no_longer_late() {
+    let mut gateway = without_the_third();
+    assert!(proposed(&mut gateway, 2, absent(1, 0)).is_empty(), "it waits for replica 1");
+    assert!(late(&gateway).is_empty());
+}
+
+#[test]
+fn neither_a_rider_nor_another_late_replica_puts_off_forgetting() {
+    let riding = |_| Gateway::new(vec![CLIENT.into()], 16, Default::default()).at_level(GROUPS);
+    let mut gateway = gateway(7, view(), riding);
+    gateway.hears(CLIENT, invokes());
+    for (replica, key) in [(0, 0), (1, 0), (0, 1)] {
+        proposed(&mut gateway, replica, absent(key, 0));
     }
+    let ActorState::Gateway(state) = &mut gateway.state else { panic!("it has a store") };
+    state.late.insert(9.into());
+    let sent = gateway.fires(Timer::Resend(0));
+    assert!(sent[0].1.proposals()[0].rider.is_some(), "{sent:?}");
+    assert_eq!(gateway.timer(&Timer::Forget), None);
 }

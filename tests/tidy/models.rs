@@ -1,6 +1,7 @@
 //! Holds `docs/reference/models.md` to the catalogue. `cargo xtask regen reference` writes the page.
 
 use chainring_proofs::catalogue::{self, Effort, Entry};
+use chainring_proofs::checker::run::grouped;
 use chainring_proofs::{components, record};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/models.md");
@@ -13,17 +14,13 @@ says what the models assume and prove. `chainring check -v NAME` prints a model'
 `chainring check --list` the features that it switches off.
 ";
 
-fn with_commas(number: usize) -> String {
-    match number / 1000 {
-        0 => number.to_string(),
-        thousands => format!("{},{:03}", with_commas(thousands), number % 1000),
-    }
-}
-
-fn section(title: &str, rows: impl Iterator<Item = (&'static str, Option<usize>, String)>) -> String {
+fn section(
+    title: &str,
+    rows: impl Iterator<Item = (&'static str, Option<usize>, String)>,
+) -> String {
     let mut text = format!("\n## {title}\n\n| model | unique states | bounds |\n|---|--:|---|\n");
     for (name, states, bounds) in rows {
-        let states = states.map_or("-".to_string(), with_commas);
+        let states = states.map_or("-".to_string(), grouped);
         text += &format!("| `{name}` | {states} | {} |\n", bounds.replace('|', "\\|"));
     }
     text
