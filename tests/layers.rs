@@ -268,7 +268,6 @@ const ADAPTERS: [&str; 13] = [
     "Grouping",
     "GroupingNode",
     "GroupingState",
-    "NodeState",
     "RingActor",
     "RingNode",
     "RingShaping",
@@ -276,6 +275,7 @@ const ADAPTERS: [&str; 13] = [
     "chainring_model::grouping",
     "chainring_model::ring::GatewayState",
     "chainring_model::ring::Msg",
+    "chainring_model::ring::NodeState",
     "chainring_model::ring::encoding::Message",
     "chainring_model::ring::promises",
 ];

@@ -1,14 +1,15 @@
 //! The messages between nodes' own tasks, such as the audit's and the busy message.
 //!
-//! An [`Extension`] is such a message. A [`Packet`] is an extension, or a message of the actor whose
-//! address it shares. That message keeps its bytes, its hash and its printed form inside a packet.
+//! An [`Extension`] is such a message. A [`Packet`] is an extension, or a message of the actor
+//! whose address it shares. That message keeps its bytes, its hash and its printed form inside a
+//! packet.
 //!
 //! An older node cannot decode an extension. Each therefore has a feature level, and is sent only
 //! once the cluster uses that level. A receiver handles it at any level, because another node may
 //! learn of the new level first.
 //!
-//! The variants from `ReadKeys` on are those of a ring's [`Message`](crate::ring::Message). They are
-//! here only because 0.1.10 has them, and the enum cannot grow.
+//! The variants from `ReadKeys` on are those of a ring's [`Message`](crate::ring::Message). They
+//! are here only because 0.1.10 has them, and the enum cannot grow.
 
 use crate::chain;
 use crate::ring::group::{KeyPrepare, PromiseKeys, ReadKeys, Votes};

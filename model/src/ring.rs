@@ -8,7 +8,8 @@
 //! whose value changes from ballot to ballot. There is no log and no leader. The *proposer* of an
 //! operation is the gateway that received it, and the nodes are the *acceptors*.
 //!
-//! [`Actor`] is what nodes and models run. [`RingActor`] adapts it to the types of earlier releases.
+//! [`Actor`] is what nodes and models run. [`RingActor`] adapts it to the types of earlier
+//! releases.
 //!
 //! # Messages
 //!

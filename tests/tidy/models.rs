@@ -1,4 +1,5 @@
-//! Holds `docs/reference/models.md` to the catalogue. `cargo xtask regen reference` writes the page.
+//! Holds `docs/reference/models.md` to the catalogue. `cargo xtask regen reference` writes the
+//! page.
 
 use chainring_proofs::catalogue::{self, Effort, Entry};
 use chainring_proofs::checker::run::grouped;

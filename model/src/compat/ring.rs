@@ -31,8 +31,8 @@ use crate::store::Store;
 use stateright::actor::{Command, Id, Out};
 use std::borrow::Cow;
 
-/// Any actor of a ring, with the messages and states of earlier releases. It is an [`Actor`] without
-/// groups, late refusals and awaited promises.
+/// Any actor of a ring, with the messages and states of earlier releases. It is an [`Actor`]
+/// without groups, late refusals and awaited promises.
 #[derive(Clone, Debug)]
 pub enum RingActor<S, M = Intact> {
     /// A replica, which is the acceptor for its keys.

@@ -634,8 +634,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// those ballots without waiting, because it is already proposed, and further competing writes
     /// could make its outcome unknown.
     ///
-    /// The gateway skips the refused ballots even if the attempt has ended. The refusals of a distant
-    /// replica are all late, and it would otherwise take no write below its fence.
+    /// The gateway skips the refused ballots even if the attempt has ended. The refusals of a
+    /// distant replica are all late, and it would otherwise take no write below its fence.
     fn on_refuse(
         &self,
         gateway: Id,

@@ -18,6 +18,7 @@
 
 mod writes;
 
+pub use super::limits::MAX_VALUE_BYTES;
 pub use writes::{KeyPrepare, KeyPromise, PromiseKeys};
 
 use super::place::position;
@@ -29,9 +30,6 @@ use std::collections::BTreeMap;
 
 /// Maximum number of keys in a group.
 pub const MAX_KEYS: usize = 256;
-
-/// Maximum size of a value in a group's message.
-pub const MAX_VALUE_BYTES: usize = 8 << 10;
 
 /// A client's request to a replica for its votes on several keys.
 #[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]

@@ -1,7 +1,8 @@
 //! The sizes at which a ring's actors change their course. A model shrinks them, so that it crosses
 //! each with a key or two.
 
-use super::group::MAX_VALUE_BYTES;
+/// Maximum size of a value in a group's message.
+pub const MAX_VALUE_BYTES: usize = 8 << 10;
 
 /// The limits of a ring's replicas and gateways. Nodes use the default.
 #[derive(Clone, Copy, Debug, PartialEq)]

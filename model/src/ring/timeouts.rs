@@ -31,8 +31,8 @@ pub enum Timer {
     Decide(u8),
     /// Fires when a node should compare the next slice of the ring with its other replicas.
     Repair,
-    /// Fires when a gateway should drop what may be stale: its piggybacked promises, and its list of
-    /// late replicas.
+    /// Fires when a gateway should drop what may be stale: its piggybacked promises, and its list
+    /// of late replicas.
     Forget,
 }
 

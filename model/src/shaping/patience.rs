@@ -35,8 +35,8 @@ struct Measured {
 }
 
 impl Patience {
-    /// Returns until when an attempt waits for the `missing` replicas. It has had its quorum `since`
-    /// that time, over links with the round trip `to_quorum`.
+    /// Returns until when an attempt waits for the `missing` replicas. It has had its quorum
+    /// `since` that time, over links with the round trip `to_quorum`.
     pub fn until(
         &mut self,
         ballot: Ballot,

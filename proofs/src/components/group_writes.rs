@@ -109,8 +109,8 @@ fn of_levels_and_limits() -> [System; 3] {
         ),
         System::new(
             "group-limits",
-            "1 node with a slow disk, which crashes once; 2 groups of 2 keys; 1 content is too large \
-             for a group, and 2 keys cross each other limit; 1 attempt; no resend",
+            "1 node with a slow disk, which crashes once; 2 groups of 2 keys; 1 content is too \
+             large for a group, and 2 keys cross each other limit; 1 attempt; no resend",
             2_136,
             limits,
             &[],

@@ -2,6 +2,8 @@
 
 mod depict;
 
+pub(crate) use super::world::NodeActor;
+
 use super::pipeline::{Pipeline, Progress};
 use super::traffic::Traffic;
 use super::world::ProofStore;
@@ -10,7 +12,6 @@ use crate::checker::model::Checked;
 use crate::history::History;
 use crate::refinement::ring::calls::map_call;
 use crate::refinement::{Call, Event, Steps, Verdict};
-use chainring_model::Without;
 use chainring_model::internal::is_obsolete_until_restart;
 use chainring_model::prune::Prune;
 use chainring_model::release::Release;
@@ -20,9 +21,6 @@ use stateright::actor::{Command, Id, Out};
 use std::borrow::Cow;
 use std::fmt::{self, Debug, Formatter};
 use std::hash::{Hash, Hasher};
-
-/// The actor that a node runs, with a store in memory.
-pub(crate) type NodeActor = ring::Actor<ProofStore, Without>;
 
 /// A built-in model of a ring.
 pub(crate) type Model = Checked<Actor, History>;

@@ -69,7 +69,8 @@ pub(crate) fn model(setup: &Setup, variant: Variant) -> Model {
 }
 
 /// Prepares a random walk of a configuration without bounds. The configuration's own random choices
-/// also choose the variant: a fourth client, and the number of operations that a register remembers.
+/// also choose the variant: a fourth client, and the number of operations that a register
+/// remembers.
 pub(crate) fn walked(setup: &Setup, without: Option<MemoryRule>) -> Walked<Actor> {
     let upgrading = [0, 1, setup.nodes];
     let mut variant = Variant { without, ..Variant::default() };

@@ -57,7 +57,7 @@ impl Pipeline {
         let (reads, writes): (Vec<_>, Vec<_>) = invokes.partition(|it| it.op.is_read());
         progress.open.extend(reads.iter().chain(&writes).map(|it| it.id));
         let group = (!writes.is_empty()).then_some(Message::InvokeKeys(writes));
-        reads.into_iter().map(|read| Message::Invoke(read)).chain(group).collect()
+        reads.into_iter().map(Message::Invoke).chain(group).collect()
     }
 
     /// Handles a message that [concerns](Progress::is_concerned) the client.

@@ -223,8 +223,8 @@ impl<A: AnyActor> Reductions<A> {
                     || !self.only_counts(system, *src, *dst, *msg)
             }
             // Messages that still matter are never lost here, so the resend timer is needed only by
-            // an operation that waits beyond its quorum, which is handled above, and by a write that
-            // has asked only one replica so far.
+            // an operation that waits beyond its quorum, which is handled above, and by a write
+            // that has asked only one replica so far.
             (None, ActorModelAction::Timeout(id, Timer::Resend(lane))) => {
                 let ActorState::Gateway(state) = state_of(system, *id) else { return false };
                 let pending = state.lanes.get(lane).and_then(|lane| lane.pending.as_ref());

@@ -7,8 +7,8 @@ use chainring_model::kv::Op;
 pub(crate) enum Traffic {
     /// Clients send their writes in groups, and replicas keep their promises in memory.
     Grouped,
-    /// Clients send no groups, and gateways ignore late refusals. A node's actor then takes the same
-    /// steps as the released one.
+    /// Clients send no groups, and gateways ignore late refusals. A node's actor then takes the
+    /// same steps as the released one.
     Single,
 }
 

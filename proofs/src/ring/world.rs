@@ -8,9 +8,10 @@ pub use crate::compat::ring_world::{
 };
 pub(crate) use access::Access;
 
+use chainring_model::Without;
 use chainring_model::coordinator;
 use chainring_model::kv::Key as ClientKey;
-use chainring_model::ring::{Floors, Key, Register, Row, View};
+use chainring_model::ring::{Actor, Floors, Key, Register, Row, View};
 use chainring_model::store::{MapStore, Store};
 use stateright::actor::Id;
 use std::collections::BTreeMap;
@@ -27,6 +28,9 @@ pub const DEFAULT_RECENT: usize = 8;
 
 /// The in-memory store that actors use during model checking.
 pub type ProofStore = MapStore<Key, Row>;
+
+/// The actor that a node runs, with a store in memory.
+pub(crate) type NodeActor = Actor<ProofStore, Without>;
 
 /// The decoded contents of a node's store.
 #[derive(Clone, Debug, PartialEq)]

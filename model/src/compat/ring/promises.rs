@@ -1,5 +1,5 @@
-//! Holds the promises of an absent key until all replicas have answered, as the nodes of 0.1.10 did,
-//! and gives the gateway the highest version first. `ring/gateway/absent.rs` says why.
+//! Holds the promises of an absent key until all replicas have answered, as the nodes of 0.1.10
+//! did, and gives the gateway the highest version first. `ring/gateway/absent.rs` says why.
 //!
 //! In a group the first promise passes, since the gateway may wait for it before it asks further.
 //! This only delays and reorders messages, so safety does not depend on it.

@@ -8,8 +8,8 @@
 //!
 //! While all promises show an absent key, a gateway therefore waits for the other replicas. If they
 //! do not answer in time they are *late*, and no write waits for them. A replica is awaited again
-//! once one of its promises arrives in time to count, or else after a second. So a dead or a distant
-//! replica costs one short wait each second. Safety needs only the quorum.
+//! once one of its promises arrives in time to count, or else after a second. So a dead or a
+//! distant replica costs one short wait each second. Safety needs only the quorum.
 
 use super::{Gateway, Pending, Phase, ProposerState};
 use crate::kv::OpId;

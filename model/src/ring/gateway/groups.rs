@@ -29,8 +29,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// Starts a group's writes. In a joint view the replica on this node may be fetching, and so all
-    /// replicas are asked at once.
+    /// Starts a group's writes. In a joint view the replica on this node may be fetching, and so
+    /// all replicas are asked at once.
     pub(super) fn on_invoke_keys(
         &self,
         id: Id,
@@ -60,7 +60,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         prepares.send(Message::PrepareKeys, out);
     }
 
-    /// Counts a replica's promises. After those of the replica on this node, asks the other replicas.
+    /// Counts a replica's promises. After those of the replica on this node, asks the other
+    /// replicas.
     pub(super) fn on_promise_keys(
         &self,
         id: Id,
@@ -111,8 +112,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         pass_on(singles, out, |_, msg| Some(msg));
     }
 
-    /// Passes on single steps' commands, with the proposals of small contents in groups. `pack` gets
-    /// the other messages. If the feature level allows no groups, all messages pass as they are.
+    /// Passes on single steps' commands, with the proposals of small contents in groups. `pack`
+    /// gets the other messages. If the feature level allows no groups, all messages pass as they
+    /// are.
     pub(super) fn pack_accepts(
         &self,
         state: &ProposerState<S>,

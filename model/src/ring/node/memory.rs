@@ -14,9 +14,9 @@
 //! syncs of other keys. So the node tracks what it has saved, and sends itself a `Synced`, which
 //! like any message waits for the disk.
 //!
-//! Releases below the feature level [`GROUPS`](crate::ring::wire::GROUPS) know no ceiling, and would
-//! forget these promises. So a node saves each promise until its process has stored that level,
-//! which keeps those releases from starting.
+//! Releases below the feature level [`GROUPS`](crate::ring::wire::GROUPS) know no ceiling, and
+//! would forget these promises. So a node saves each promise until its process has stored that
+//! level, which keeps those releases from starting.
 
 use super::{AcceptorState, Node, replace};
 use crate::kv;
@@ -112,7 +112,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Records a register with a new promise. `was_missing` says that the node had none for the key.
+    /// Records a register with a new promise. `was_missing` says that the node had none for the
+    /// key.
     pub(super) fn promise(
         &self,
         state: &mut AcceptorState<S>,

@@ -103,7 +103,7 @@ fn a_coordinators_ballot_follows_the_round_trip() {
     let ActorState::Coordinator(it) = &mut state else { panic!("it has a store") };
     it.accepted = Some((coordinator::Ballot { round: 1, proposer: 3.into() }, view()));
     let drive = Timer::Views(coordinator::Timer::Drive);
-    assert_eq!(RingShaper::default().until(&state.into(), drive, 80), Some(241));
+    assert_eq!(RingShaper::default().until(&state, drive, 80), Some(241));
 }
 
 #[test]

@@ -46,7 +46,7 @@ impl Setup {
     /// Returns whether an action is within the model. The following are excluded:
     ///
     /// - nodes and gateways polling for views, since no announcement is lost permanently;
-    /// - `Forget` at a gateway with no prepared ballot and no late replica, which would change nothing;
+    /// - `Forget` at a gateway that has nothing to forget;
     /// - views beyond the model's limit, and second ballots of coordinators, which only a crash or
     ///   a lost message would need.
     pub(in crate::ring) fn is_in_scope<A: AnyActor>(
@@ -61,8 +61,8 @@ impl Setup {
         match action {
             ActorModelAction::Timeout(_, Timer::Follow) => false,
             ActorModelAction::Timeout(id, Timer::Forget) => {
-                let state = state_of(system, *id);
-                matches!(state, ActorState::Gateway(state) if !state.kept.is_empty() || !state.late.is_empty())
+                let ActorState::Gateway(state) = state_of(system, *id) else { return false };
+                !state.kept.is_empty() || !state.late.is_empty()
             }
             ActorModelAction::Timeout(id, Timer::Views(_)) => {
                 let ActorState::Coordinator(state) = state_of(system, *id) else {

@@ -79,8 +79,8 @@ impl Setup {
         self.roles(mechanisms, traffic).into_iter().enumerate().map(of_role).collect()
     }
 
-    /// Returns the replica in an actor's process. The gateways follow the nodes, and the nth of each
-    /// share a process.
+    /// Returns the replica in an actor's process. The gateways follow the nodes, and the nth of
+    /// each share a process.
     fn replica_beside(&self, id: usize) -> Id {
         Id::from(id % self.nodes)
     }

@@ -1,11 +1,10 @@
 //! Lets the ring's properties and reductions read a system: of a search, a walk or a simulation.
 
-use super::{ProofStore, StoredNode};
+use super::{NodeActor, ProofStore, StoredNode};
 use crate::checker::intern::{Interned, QuickMap};
 use crate::checker::model::Checked;
 use crate::checker::state::{CheckedState, Internable, System};
 use crate::history::{History, Recorder};
-use crate::ring::actor::NodeActor;
 use chainring_model::kv::{Key, OpId};
 use chainring_model::prune::Prune;
 use chainring_model::ring::msg::Accept;

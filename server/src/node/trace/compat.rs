@@ -50,8 +50,8 @@ where
     }
 }
 
-/// Wraps a watcher of the actor that 0.1.10 ran. A message that it lacks is shown as one that has no
-/// effect.
+/// Wraps a watcher of the actor that 0.1.10 ran. A message that it lacks is shown as one that has
+/// no effect.
 struct Grouped<'a>(&'a mut dyn Watcher<GroupingNode>);
 
 impl Watcher<RingRole> for Grouped<'_> {

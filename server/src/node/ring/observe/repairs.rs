@@ -166,7 +166,7 @@ mod tests {
         node.walk.upto = Some((1, key.clone()));
         let (mut round, mut results) = (Round::default(), Repairs::default());
         let mut behind = |node: &AcceptorState<_>, event: Event<_>| {
-            let state = chainring_model::ring::ActorState::Stopped.into();
+            let state = chainring_model::ring::ActorState::Stopped;
             let step = StepOf { id, now: Duration::ZERO, event: &event, state: &state, out: &[] };
             round.observe(&step, node, &mut results);
             results.behind

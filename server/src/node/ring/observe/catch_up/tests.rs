@@ -36,7 +36,7 @@ impl Replica {
             let msg = Message::Compared(answer);
             steps.push((Event::Deliver { src: (*src).into(), msg }, Vec::new()));
         }
-        let state = ActorState::Stopped.into();
+        let state = ActorState::Stopped;
         for (event, out) in &steps {
             let step = StepOf { id: 0.into(), now: Duration::ZERO, event, state: &state, out };
             assert!(self.progress.observe(&step, &self.view, &walk));
