@@ -157,7 +157,7 @@ fn the_list_says_what_a_model_switches_off() {
     let listed = |name| said(&["check", "--list", name], 0).replace("\n    ", " ");
     assert!(listed("chain-shipped").contains("[nothing off]\n"));
     assert!(listed("ring-shipped-join").contains("[nothing off]\n"));
-    assert!(listed("ring-shipped").contains("[off: groups]\n"));
+    assert!(listed("ring-shipped").contains("[off: groups, late refusals]\n"));
     let off = "[off: coordinators, deadlines, rejoin delay, purges, repairs, rewrites, groups, late refusals, awaited promises]\n";
     assert!(listed("ring-rider").contains(off), "{}", listed("ring-rider"));
 }

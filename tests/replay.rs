@@ -1,6 +1,9 @@
 //! Live traces, replayed through the very handlers that were proved.
 
 use crate::harness::{Cluster, Protocol, answer, eventually, output, run};
+use chainring::node::trace::{self, ChainNode, RingNode, Watcher};
+use chainring_model::ring::{Msg, RingState};
+use chainring_runtime::driver::{Event, Step};
 use redis::{Commands, RedisError, RedisResult};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -43,6 +46,44 @@ fn a_change_of_the_view_replays_step_by_step() {
     let out = run(&[&["draw", "--trace"], &files[..], &["--from", "100000"]].concat());
     let said = String::from_utf8_lossy(&out.stderr).into_owned();
     assert!(!out.status.success() && said.contains("the last traced step is at"), "{said}");
+}
+
+/// The keys that the released watcher of a ring sees replicas accept.
+#[derive(Default)]
+struct Accepted(std::collections::BTreeSet<String>);
+
+impl Watcher<ChainNode> for Accepted {}
+
+impl Watcher<RingNode> for Accepted {
+    fn sees(
+        &mut self,
+        step: &Step<'_, RingNode>,
+        _: &<RingNode as stateright::actor::Actor>::State,
+    ) {
+        if let (Event::Deliver { msg: Msg::Accept(it), .. }, RingState::Node(_)) =
+            (step.event, step.state)
+        {
+            self.0.insert(it.key.escape_ascii().to_string());
+        }
+    }
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_watcher_of_the_released_actor_sees_each_key_of_a_rings_groups() {
+    let mut cluster = Cluster::traced(Protocol::Ring, 3);
+    let mut connection = cluster.connect(0);
+    eventually("the node writes in groups", || {
+        let _: () = redis::pipe().set("a", 1).set("b", 2).query(&mut connection).unwrap();
+        let info: redis::InfoDict = redis::cmd("INFO").query(&mut connection).unwrap();
+        info.get::<u64>("keys_written_in_groups") > Some(0)
+    });
+    let _: () = redis::pipe().set("c", 3).set("d", 4).query(&mut connection).unwrap();
+    cluster.stop();
+    let mut accepted = Accepted::default();
+    let files: Vec<_> = (0..3).map(|node| cluster.trace_file(node)).collect();
+    trace::watch(&files, &mut accepted).unwrap();
+    assert!(["c", "d"].iter().all(|key| accepted.0.contains(*key)), "{:?}", accepted.0);
 }
 
 /// A model goes on from where a real run was: the protocol holds, and without the wait for leases a

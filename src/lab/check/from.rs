@@ -3,7 +3,7 @@
 use crate::cli::common::claims::{Claims, Evidence};
 use crate::lab::draw;
 use chainring::config::Protocol;
-use chainring::node::trace::{self, ChainNode, RingNode, Watcher};
+use chainring::node::trace::{self, ChainNode, RingRole, Watcher};
 use chainring_model::Mechanism;
 use chainring_model::chain::{Msg, Timer};
 use chainring_model::coordinator;
@@ -101,7 +101,7 @@ impl Watcher<ChainNode> for Seen {
 }
 
 /// `--from` supports only chains.
-impl Watcher<RingNode> for Seen {}
+impl Watcher<RingRole> for Seen {}
 
 /// Searches from the traced moment, and shows progress. Succeeds only if it finds no violation.
 pub fn check(
@@ -123,7 +123,7 @@ pub fn check(
         timers: HashMap::new(),
         under_way: HashMap::new(),
     };
-    trace::watch(&args.files, &mut seen).map_err(|error| error.to_string())?;
+    trace::watch_roles(&args.files, &mut seen).map_err(|error| error.to_string())?;
     seen.forget_standbys();
     let moment = seen.moment()?;
     let FromArgs { suspicions: views, most, .. } = *args;
