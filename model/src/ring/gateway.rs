@@ -774,7 +774,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         };
         let id = state.op_id(gateway, number, *seq);
         if let Some(replicas) = self.awaited(state, id) {
-            return self.stop_awaiting(gateway, state.to_mut(), replicas, out);
+            return self.stop_awaiting(id, state.to_mut(), replicas, out);
         }
         let at = position(&pending.key);
         match &pending.phase {

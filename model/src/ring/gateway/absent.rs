@@ -16,7 +16,6 @@ use crate::kv::OpId;
 use crate::mechanism::Mechanisms;
 use crate::ring::place::position;
 use crate::ring::{Actor, Ballot, Key, Row, Timer};
-use crate::session::Sessions;
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::collections::BTreeSet;
@@ -49,10 +48,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         Some(replicas)
     }
 
-    /// Marks replicas as late, and goes on with all attempts that wait for no others.
+    /// Marks the replicas that `first` awaits as late, and goes on with it and with the attempts
+    /// that wait for no others. A step proposes for a key at most once, so a second attempt on a
+    /// key waits for its own timer.
     pub(super) fn stop_awaiting(
         &self,
-        gateway: Id,
+        first: OpId,
         state: &mut ProposerState<S>,
         replicas: BTreeSet<Id>,
         out: &mut Out<Actor<S, M>>,
@@ -61,10 +62,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             out.set_timer(Timer::Forget, LATE_FOR..LATE_FOR);
         }
         state.late.extend(replicas);
-        let ids = state.lanes.iter().map(|(lane, slot)| state.op_id(gateway, *lane, slot.seq));
-        let ready = ids.filter(|id| self.awaited(state, *id).is_some_and(|it| it.is_empty()));
+        let lanes = state.lanes.iter();
+        let ids = lanes.map(|(lane, slot)| OpId { lane: *lane, seq: slot.seq, ..first });
+        let mut keys = BTreeSet::new();
+        let ready: Vec<_> = std::iter::once(first)
+            .chain(ids)
+            .filter(|id| self.awaited(state, *id).is_some_and(|it| it.is_empty()))
+            .filter(|id| state.pending(id).is_some_and(|it| keys.insert(it.key.clone())))
+            .collect();
         let mut singles = Out::new();
-        for id in Vec::from_iter(ready) {
+        for id in ready {
             self.end_preparing(state, id, &mut singles);
         }
         self.pack_accepts(state, singles, out, |_, msg| Some(msg));

@@ -1,6 +1,7 @@
 use super::*;
+use crate::kv::Op;
 use crate::ring::gateway::groups::tests::*;
-use crate::ring::msg::Promise;
+use crate::ring::msg::{Invoke, Promise};
 use crate::ring::wire::GROUPS;
 use crate::ring::{ActorState, Content, Message, Timer};
 
@@ -55,6 +56,33 @@ fn one_timeout_ends_all_waits_for_a_replica_and_their_proposals_share_a_message(
     let sent = gateway.fires(Timer::Resend(1));
     assert!(sent.iter().map(|(_, msg)| msg.proposals().len()).eq([2, 2, 2]), "{sent:?}");
     assert_eq!(late(&gateway), [2]);
+}
+
+#[test]
+fn an_attempt_that_awaits_another_replica_waits_on() {
+    let mut gateway = creating();
+    for (replica, key) in [(0, 0), (0, 1), (1, 0), (2, 1)] {
+        proposed(&mut gateway, replica, absent(key, 0));
+    }
+    let sent = gateway.fires(Timer::Resend(0));
+    assert!(sent.iter().map(|(_, msg)| msg.proposals().len()).eq([1, 1, 1]), "{sent:?}");
+}
+
+#[test]
+fn a_timeout_proposes_once_for_a_key_and_begins_with_its_own_attempt() {
+    let mut gateway = gateway(7, view(), |it| it.at_level(GROUPS));
+    for lane in [0, 1] {
+        let invoke = Invoke { id: id(lane), key: "x".into(), op: Op::Create("w".into()) };
+        gateway.hears(CLIENT, Message::Invoke(invoke));
+        for replica in [0, 1] {
+            proposed(&mut gateway, replica, absent(lane, 0));
+        }
+    }
+    for lane in [1, 0] {
+        let sent = gateway.fires(Timer::Resend(lane as u32));
+        let proposals = sent.iter().flat_map(|(_, msg)| msg.proposals());
+        assert!(proposals.map(|it| it.id).eq([id(lane); 3]), "{sent:?}");
+    }
 }
 
 /// Returns a gateway that has proposed `x` without replica 2, and has one promise for `y`.
