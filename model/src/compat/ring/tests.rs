@@ -45,6 +45,30 @@ fn the_released_replica_saves_each_promise_whether_it_owns_its_state_or_not() {
     assert_eq!(actor.other_epoch(state, &prepare), None);
     assert_eq!(actor.rescue(node.id, state.store.clone()).as_ref(), Some(state));
     assert!(node.actor.waits_for_company(&Timer::Follow) && node.actor.name() == "node");
+    assert!(!node.actor.waits_for_company(&Timer::Sweep));
+    let mut left = state.clone();
+    left.store.put(Key::Wanted, Row::Wanted(false));
+    assert!(!left.is_wanted());
+}
+
+#[test]
+fn an_adapter_passes_on_that_a_timer_is_cancelled() {
+    let mut commands = Out::<Actor<Disk>>::new();
+    commands.cancel_timer(Timer::Sweep);
+    let mut out = Out::<RingActor<Disk>>::new();
+    pass_on(commands, &mut out);
+    assert!(matches!(out[..], [Command::CancelTimer(Timer::Sweep)]));
+}
+
+#[test]
+fn a_replica_takes_only_a_message_of_another_epoch_for_one() {
+    let node = real::node(&[]);
+    for epoch in [1, 2] {
+        let mut prepare = real::prepare(0, 2);
+        prepare.ballot.epoch = epoch;
+        let msg = Message::Prepare(prepare);
+        assert_eq!(crate::internal::is_of_other_epoch(&node.actor, &node.state, &msg), epoch == 2);
+    }
 }
 
 #[test]
@@ -56,6 +80,7 @@ fn the_released_gateway_proposes_with_a_quorum_and_ignores_late_refusals() {
     assert!(state.pending(&crate::kv::OpId { seq: 2, ..id(0) }).is_none());
     let promise = Msg::Promise(real::promise(0, None, None).into_promise(Content::default));
     assert_eq!(promise.operation(), Some(id(0)));
+    assert!(!gateway.actor.is_obsolete(gateway.id, &gateway.state, 0.into(), &promise));
     gateway.hears(0, promise.clone());
     assert!(matches!(gateway.hears(1, promise)[..], [(0, Msg::Accept(_)), _, _]));
     let late = Msg::Refuse(Refuse { id: id(0), ballot: ballot(7), promised: ballot(500) });
@@ -66,6 +91,8 @@ fn the_released_gateway_proposes_with_a_quorum_and_ignores_late_refusals() {
 #[test]
 fn a_grouping_replica_keeps_promises_in_memory_from_its_first_group() {
     let mut node = grouping(real::node_at(1, &[]), None);
+    assert!(node.actor.waits_for_company(&Timer::Follow));
+    assert!(!node.actor.waits_for_company(&Timer::Sweep));
     assert!(node.ignores(1, Packet::Extension(Extension::Busy)));
     node.hears(GATEWAY, Packet::Released(Msg::Prepare(real::prepare(1, 1))));
     assert_eq!(node.state.memory, Memory::default());

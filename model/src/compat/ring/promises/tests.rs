@@ -106,6 +106,7 @@ fn only_the_promises_of_an_absent_key_that_the_gateway_needs_are_held() {
     assert_eq!(all.map(|msg| is_held(&gateway.state, msg)), [true, false, false]);
     gateway.hears(0, promise(own, own));
     assert!(!is_held(&gateway.state, promise(own, none)));
+    assert!(!is_held(&gateway.state, promise(own, own)));
 }
 
 #[test]

@@ -78,6 +78,9 @@ fn turns_pages_and_timers_are_those_of_a_node() {
     let id = OpId { lane: 2, ..fixtures::id(2) };
     let write = packet(Message::Invoke(Invoke { id, key: "z".into(), op: Op::Delete }));
     assert_eq!((this.gets(&state, 5, write.clone()), this.next_due()), (None, Some(ms(5))));
+    let promise = fixtures::promise(0, None, None).into_promise(Content::default);
+    assert_eq!(this.gets(&state, 0, packet(Message::Promise(promise))), None);
+    assert_eq!(this.next_due(), Some(ms(5)), "the promise is due later");
     assert_eq!(this.next(2000), Some((5, write)));
 
     let span = Span { from: 0, upto: 9 };

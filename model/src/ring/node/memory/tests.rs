@@ -94,6 +94,25 @@ fn promises_are_saved_until_the_level_of_groups_and_then_stay_in_memory() {
 }
 
 #[test]
+fn a_node_without_memory_saves_promises_at_every_level() {
+    let mut node = node_at(1, &[]);
+    let Actor::Node(actor) = node.actor else { panic!("it is a node") };
+    node.actor = Actor::Node(actor.without_memory());
+    node.hears(CLIENT, Message::Level(GROUPS));
+    node.hears(GATEWAY, Message::Prepare(prepare(0, 2)));
+    assert_eq!((stored(&node, 0).unwrap().promised, ceiling(&node)), (ballot(2), None));
+}
+
+#[test]
+fn a_save_of_a_timer_is_followed_by_a_sync() {
+    let mut node = node(&[]);
+    ask(&mut node, &[0], 1);
+    while !node.hears(0, SYNCED).is_empty() {}
+    let sent = [(); 2].map(|()| node.fires(Timer::Sweep)).concat();
+    assert_eq!((stored(&node, 0).unwrap().promised, sent), (ballot(1), vec![(0, SYNCED)]));
+}
+
+#[test]
 fn a_promise_waits_only_for_the_syncs_of_what_it_reports() {
     let mut node = node(&[]);
     ask(&mut node, &[2], 1);
