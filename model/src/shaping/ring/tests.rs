@@ -75,8 +75,10 @@ fn a_write_waits_for_a_distant_rivals_accept_but_not_for_ever() {
     assert_eq!([4, 5].map(|now| this.releases(now)), [(false, Some(ms(5))), (false, Some(ms(10)))]);
     let (key, content) = ("k".into(), Content::default());
     let accept = Accept { id: id(), key, ballot: ballot(3, 1), content, rider: None };
-    assert!(this.passes(Message::Accept(accept), 40, 10));
-    assert_eq!(this.releases(10), (true, None));
+    assert!(this.passes(Message::Accept(accept.clone()), 4, 10));
+    assert_eq!(this.releases(10), (false, Some(ms(15))));
+    assert!(this.passes(Message::Accept(accept), 5, 15));
+    assert_eq!(this.releases(15), (true, None));
     assert!(this.passes(rivals_prepare(2), 40, 20) && !this.passes(invoke(Op::Delete), 40, 20));
     this.passes(rivals_prepare(3), 40, 1000);
     assert_eq!([1015, 1020].map(|now| this.releases(now).0), [false, true]);
