@@ -7,7 +7,7 @@
 //!
 //! 1. It sends every other replica of a slice a [`Digest`] of the registers that the two have in
 //!    common: their count, and a sum over keys and accepted ballots
-//! ([`Compare`](Message::Compare)).
+//!    ([`Compare`](Message::Compare)).
 //!    Equal ballots have equal contents.
 //! 2. The peer answers that its registers are the same, or lists them
 //!    ([`Compared`](Message::Compared)).
