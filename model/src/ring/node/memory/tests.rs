@@ -104,12 +104,21 @@ fn a_node_without_memory_saves_promises_at_every_level() {
 }
 
 #[test]
-fn a_save_of_a_timer_is_followed_by_a_sync() {
+fn promises_that_a_timer_saves_are_followed_by_a_sync() {
     let mut node = node(&[]);
     ask(&mut node, &[0], 1);
     while !node.hears(0, SYNCED).is_empty() {}
     let sent = [(); 2].map(|()| node.fires(Timer::Sweep)).concat();
     assert_eq!((stored(&node, 0).unwrap().promised, sent), (ballot(1), vec![(0, SYNCED)]));
+}
+
+#[test]
+fn a_save_of_a_sweep_is_followed_by_a_sync() {
+    let mut node = node(&[(0, tombstone(1))]);
+    while !node.hears(0, SYNCED).is_empty() {}
+    let ActorState::Node(state) = &mut node.state else { panic!("it has a store") };
+    state.view = View::stable(2, crate::ring::Ring::of([1, 2, 3].map(Id::from)));
+    assert_eq!(node.fires(Timer::Sweep), [(0, SYNCED)], "it forgets a tombstone that has moved");
 }
 
 #[test]
