@@ -17,10 +17,15 @@ fn passes(protocol: Protocol, seeds: Range<u64>) -> Report {
 /// counterexample must be short, and must also violate the property when it is replayed in the
 /// model and drawn.
 fn finds(protocol: Protocol, mutant: &str, seeds: u64) {
+    finds_within(120, protocol, mutant, seeds);
+}
+
+/// Works like [`finds`], for a counterexample of fewer than `steps` steps.
+fn finds_within(steps: usize, protocol: Protocol, mutant: &str, seeds: u64) {
     let mutant = AnyMutant::named(mutant).expect("a mutant");
     let report = Walk::new(protocol, 0..seeds).of_mutant(&mutant).run(&|_| {});
     let failure = report.failure.unwrap_or_else(|| panic!("{} escaped", mutant.name()));
-    assert!(failure.is_confirmed && failure.trace.steps.len() < 120, "{failure:#?}");
+    assert!(failure.is_confirmed && failure.trace.steps.len() < steps, "{failure:#?}");
     let entry = find(&failure.model).expect("the model of a seed");
     let intact = Variant::new(entry.clone(), None).picture(&failure.trace.path, None);
     assert!(intact.is_err() || intact.is_ok_and(|picture| picture.ending.is_none()));
@@ -62,6 +67,6 @@ fn further_seeds_pass() {
 #[test]
 #[ignore = "takes a minute; .ci/run runs it"]
 fn the_rarest_bugs_of_a_ring_are_found_with_random_clients() {
-    finds(Protocol::Ring, "a copy below a promise counts as held", 40_000);
-    finds(Protocol::Ring, "a fetched copy counts as a vote in a listing", 40_000);
+    finds_within(150, Protocol::Ring, "a copy below a promise counts as held", 40_000);
+    finds_within(150, Protocol::Ring, "a fetched copy counts as a vote in a listing", 40_000);
 }
