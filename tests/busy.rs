@@ -95,6 +95,17 @@ fn a_long_step_of_a_ring_fails_nothing_and_replays() {
     a_long_step_fails_nothing(Protocol::Ring);
 }
 
+/// The gateway runs the script of a new key when its timer ends the wait for the third promise.
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_ring_that_lacks_a_node_answers_during_a_long_script_on_a_new_key() {
+    let mut cluster = start(Protocol::Ring, false);
+    cluster.kill(2);
+    let script = occupy(&cluster, 0, 0);
+    assert_eq!(send(&mut cluster.connect(0), "PING"), Ok("PONG".to_string()));
+    kill(&cluster, 0, script);
+}
+
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn status_calls_a_chain_healthy_whose_writes_wait_for_a_busy_tail() {

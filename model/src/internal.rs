@@ -5,7 +5,7 @@ pub use crate::ring::limits::Limits;
 pub use crate::ring::obsolete::is_obsolete_until_restart;
 pub use crate::ring::singles::{KeyStep, singles};
 pub use crate::ring::wire::GROUPS;
-pub use crate::shaping::ring::RingShaper;
+pub use crate::shaping::ring::{RingShaper, promised_by_quorum};
 
 use crate::mechanism::Mechanisms;
 use crate::ring::{Actor, ActorState, Key, MemoryRule, Message, Row};

@@ -405,6 +405,7 @@ where
         Ok(Loop {
             slots: Slots::new(self.actors),
             backlog,
+            timer_may_take_long: |_, _| false,
             current: Current::default(),
             iteration,
             held: Held::new(),

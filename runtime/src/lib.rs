@@ -82,6 +82,8 @@ mod filesystem;
 #[cfg(test)]
 #[path = "../../tests/golden/lines.rs"]
 mod golden;
+#[doc(hidden)]
+pub mod internal;
 pub mod journal;
 #[doc(hidden)]
 pub mod memory;

@@ -815,6 +815,37 @@ fn until_idle<O: Outbox<Msg>>(turns: &mut Loop<Probe, O>) {
 }
 
 #[test]
+fn other_actors_go_on_during_a_long_timer_and_the_other_timers_precede_messages() {
+    let clock = ManualClock::new();
+    let (sender, said) = channel();
+    let peer = Id::from(PEER);
+    let actors = vec![(Id::from(ME), Probe), (Id::from(7), Probe)];
+    let disks = vec![MemoryDisk::new(), MemoryDisk::new()];
+    let driver = Driver::of(actors, disks, DriverConfig::default());
+    let driver = driver.clock(clock.clone()).shaped(Detacher);
+    let slow = driver.inbox();
+    let other = driver.inboxes().last().unwrap().1;
+    let routes = Routes::new().listener(peer, move |_, _, msg| sender.send(msg).unwrap());
+    let mut turns = driver.start(Router::new(Arc::new(routes), ())).unwrap();
+    chainring_runtime::internal::detach_timers(&mut turns, |_, timer| *timer == 2);
+    let said = || said.try_iter().collect::<Vec<_>>();
+    slow.try_deliver(peer, Msg::Set(2, 100));
+    slow.try_deliver(peer, Msg::Set(3, 101));
+    until_idle(&mut turns);
+
+    clock.advance(Duration::from_millis(101));
+    slow.try_deliver(peer, Msg::Say(20));
+    let long_step = |turns: &mut Loop<_, _>| {
+        other.try_deliver(peer, Msg::Say(70));
+        until_idle(turns);
+    };
+    detaching_turn(&mut turns, long_step).unwrap();
+    assert_eq!(said(), [Msg::Said(70), Msg::Fired(2)]);
+    until_idle(&mut turns);
+    assert_eq!(said(), [Msg::Fired(3), Msg::Said(20)]);
+}
+
+#[test]
 fn other_actors_go_on_during_a_long_step_and_requests_then_come_last_and_once() {
     let (clock, (sender, said), peer) = (ManualClock::new(), channel(), Id::from(PEER));
     let actors = vec![(Id::from(ME), Probe), (Id::from(7), Probe)];

@@ -441,7 +441,7 @@ impl<P: Operate> Running<P> {
         witness.await_verdict(&mut receiver).await?;
         admit(&members, || ()).await?; // a late reply may report that this node was removed
         let started = driver.start(Router::new(routes, large.post()))?;
-        let event_loop = EventLoop::new(started, receiver, Arc::clone(&activity))?;
+        let event_loop = EventLoop::new(started, P::timer_may_take_long, receiver, &activity)?;
         let (mut actors, notifier) = (JoinSet::new(), witness.notifier());
         actors.spawn_boxed(async { Err(witness.run_background().await) });
         actors.spawn_boxed(until_removed(Arc::clone(&members)));

@@ -236,7 +236,7 @@ impl<S> Shaping<ActorState<S>, Message, Timer> for RingShaper {
 
 /// Returns the ballot, the key's position and the promises of the attempt that a timer is for, if
 /// that has its quorum and waits for more.
-fn promised_by_quorum<S>(
+pub fn promised_by_quorum<S>(
     state: &ProposerState<S>,
     timer: Timer,
 ) -> Option<(Ballot, u64, &BTreeSet<Id>)> {

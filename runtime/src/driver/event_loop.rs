@@ -60,6 +60,8 @@ pub enum Next {
 pub struct Loop<A: Actor + 'static, O> {
     pub(super) slots: Slots<A>,
     pub(super) backlog: Backlog<A::Msg>,
+    /// Picks the timers that fire in a detached step.
+    pub(crate) timer_may_take_long: fn(&A::State, &A::Timer) -> bool,
     pub(super) current: Current,
     pub(super) iteration: Iteration<A>,
     pub(super) held: Held<A::Msg>,
@@ -147,7 +149,9 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         let began = may_detach.then(Instant::now);
         self.current = Current { now, began, is_beside_step, fired: 0, delivered: 0 };
         let step = self.guarded(|this| {
-            this.current.fired = this.fire(now);
+            if let Some(step) = this.fire(now) {
+                return Ok(Some(step));
+            }
             this.slots.iter_mut().for_each(|slot| slot.deferred.close());
             this.deliver()
         })?;
@@ -233,9 +237,8 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         }
     }
 
-    /// Fires all due timers, and returns how many fired.
-    fn fire(&mut self, now: Duration) -> u64 {
-        let mut fired = 0;
+    /// Fires all due timers. Returns early with a step that may take long.
+    fn fire(&mut self, now: Duration) -> Option<Detached<A>> {
         for index in 0..self.iteration.ids.len() {
             if !self.slots.has(index) {
                 continue;
@@ -244,10 +247,15 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             while let Some(alarm) =
                 self.slots[index].take_due(&mut self.iteration.shaper, now, mark)
             {
-                fired += u64::from(self.run_alarm(index, alarm, now));
+                match alarm {
+                    Alarm::Timer(timer) if self.detaches_timer(index, &timer) => {
+                        return Some(self.detach_timer(index, timer));
+                    }
+                    alarm => self.current.fired += u64::from(self.run_alarm(index, alarm, now)),
+                }
             }
         }
-        fired
+        None
     }
 
     /// Runs the handler for a timer or random choice. Returns whether a handler ran.

@@ -4,6 +4,7 @@ use super::activity::Activity;
 use super::alarm::Alarm;
 use chainring_runtime::clock::{BootClock, Clock};
 use chainring_runtime::driver::{Detached, DriverError, Loop, Next, Outbox, Turn};
+use chainring_runtime::internal::detach_timers;
 use chainring_runtime::transport::Receiver;
 use serde::de::DeserializeOwned;
 use stateright::actor::Actor;
@@ -35,10 +36,13 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> EventLoop<A, 
     /// # Errors
     /// When there are too many open files.
     pub fn new(
-        actors: Loop<A, O>,
+        mut actors: Loop<A, O>,
+        timer_may_take_long: fn(&A::State, &A::Timer) -> bool,
         receiver: Receiver<A::Msg>,
-        activity: Arc<Activity>,
+        activity: &Arc<Activity>,
     ) -> Result<Self, DriverError> {
+        detach_timers(&mut actors, timer_may_take_long);
+        let activity = Arc::clone(activity);
         let socket = socket(&receiver).map_err(DriverError::Socket)?;
         let (alarm, waits) = (Alarm::new().map_err(DriverError::Socket)?, ShortWaits::default());
         Ok(EventLoop { actors, receiver, socket, alarm, activity, more: false, waits })

@@ -82,6 +82,11 @@ pub(crate) trait Traffic: Protocol {
     /// executes commands.
     fn may_take_long(state: &Self::State, msg: &Self::Msg) -> bool;
 
+    /// Returns the same for a timer.
+    fn timer_may_take_long(_: &Self::State, _: &Self::Timer) -> bool {
+        false
+    }
+
     /// Returns the time until which busy messages postpone a timer.
     fn postpone(
         policy: &Policy,

@@ -5,7 +5,7 @@ use super::RingProtocol;
 use crate::config::NodeConfig;
 use crate::node::protocol::{Needs, StoreOf, Traffic, Write};
 use chainring_model::busy::{Heard, Policy};
-use chainring_model::internal::RingShaper;
+use chainring_model::internal::{RingShaper, promised_by_quorum};
 use chainring_model::kv;
 use chainring_model::kv::Value;
 use chainring_model::ring::msg::Scan;
@@ -115,6 +115,11 @@ impl Traffic for RingProtocol {
             Message::InvokeKeys(_) | Message::PromiseKeys(_) => true,
             _ => false,
         }
+    }
+
+    /// Returns whether a timer ends a wait for promises, after which the gateway executes commands.
+    fn timer_may_take_long(state: &Self::State, timer: &ring::Timer) -> bool {
+        matches!(state, ActorState::Gateway(state) if promised_by_quorum(state, *timer).is_some())
     }
 
     fn postpone(
