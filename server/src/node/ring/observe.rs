@@ -20,7 +20,7 @@ use crate::node::ring::RingProtocol;
 use absence::Absence;
 use catch_up::CatchUp;
 use chainring_model::coordinator;
-use chainring_model::internal::{GROUPS, singles};
+use chainring_model::internal::singles;
 use chainring_model::ring::{ActorState, Message, Report, Timer, View};
 use chainring_runtime::driver::{Event, Step};
 use deadlines::Deadlines;
@@ -201,9 +201,14 @@ impl Observe for RingProtocol {
             Message::Invoke(_) | Message::Vote(_) | Message::Promise(_) | Message::Accepted(_) => {
                 log::is_on()
             }
+            Message::ReadKeys(_)
+            | Message::Votes(_)
+            | Message::InvokeKeys(_)
+            | Message::PrepareKeys(_)
+            | Message::PromiseKeys(_)
+            | Message::AcceptKeys(_)
+            | Message::AcceptedKeys(_) => log::is_on(),
             Message::Synced | Message::Level(_) => false,
-            // The other messages of this level are those of groups.
-            _ if msg.level() == GROUPS => log::is_on(),
             _ => true,
         }
     }
