@@ -108,10 +108,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> stateright::actor::Actor for RingActor<S
     type Random = ();
 
     fn on_start(&self, id: Id, storage: &Option<S>, out: &mut Out<Self>) -> RingState<S> {
-        let mut commands = Out::new();
-        let state = Actor::from(self.clone()).on_start(id, storage, &mut commands);
-        pass_on(commands, out);
-        state.into()
+        start(&self.clone().into(), id, storage, out)
     }
 
     fn on_msg(
@@ -142,17 +139,40 @@ impl<S: Store<Key, Row>, M: Mechanisms> stateright::actor::Actor for RingActor<S
     }
 }
 
-/// Runs a handler of the real actor on the state of the adapter `A`. A borrowed state that is not
-/// changed stays borrowed, and an owned one is not copied.
-fn adapt<S: Store<Key, Row>, M: Mechanisms, A>(
+/// An actor with released types, which converts to an [`Actor`] in each step.
+trait Adapter<S>:
+    stateright::actor::Actor<
+        Msg: TryFrom<Message>,
+        State: From<ActorState<S>> + Into<ActorState<S>>,
+        Timer = Timer,
+        Storage = S,
+        Random = (),
+    >
+{
+}
+
+impl<S: Store<Key, Row>, M: Mechanisms> Adapter<S> for RingActor<S, M> {}
+
+/// Starts the real actor for an adapter.
+fn start<S: Store<Key, Row>, M: Mechanisms, A: Adapter<S>>(
+    actor: &Actor<S, M>,
+    id: Id,
+    storage: &Option<S>,
+    out: &mut Out<A>,
+) -> A::State {
+    let mut commands = Out::new();
+    let state = stateright::actor::Actor::on_start(actor, id, storage, &mut commands);
+    pass_on(commands, out);
+    state.into()
+}
+
+/// Runs a handler of the real actor on an adapter's state. A borrowed state that is not changed
+/// stays borrowed, and an owned one is not copied.
+fn adapt<S: Store<Key, Row>, M: Mechanisms, A: Adapter<S>>(
     state: &mut Cow<'_, A::State>,
     out: &mut Out<A>,
     handle: impl FnOnce(&mut Cow<'_, ActorState<S>>, &mut Out<Actor<S, M>>),
-) where
-    A: stateright::actor::Actor<Timer = Timer, Storage = S, Random = ()>,
-    A::Msg: TryFrom<Message>,
-    A::State: From<ActorState<S>> + Into<ActorState<S>>,
-{
+) {
     let mut commands = Out::new();
     match state {
         Cow::Borrowed(released) => {
@@ -173,12 +193,11 @@ fn adapt<S: Store<Key, Row>, M: Mechanisms, A>(
     pass_on(commands, out);
 }
 
-/// Passes the real actor's commands on. It sends no message that the adapter `A` lacks.
-fn pass_on<S: Store<Key, Row>, M: Mechanisms, A>(commands: Out<Actor<S, M>>, out: &mut Out<A>)
-where
-    A: stateright::actor::Actor<Timer = Timer, Storage = S, Random = ()>,
-    A::Msg: TryFrom<Message>,
-{
+/// Passes the real actor's commands on. It sends no message that the adapter lacks.
+fn pass_on<S: Store<Key, Row>, M: Mechanisms, A: Adapter<S>>(
+    commands: Out<Actor<S, M>>,
+    out: &mut Out<A>,
+) {
     for command in commands {
         match command {
             Command::Send(dst, msg) => {

@@ -1,6 +1,6 @@
 //! The actor that the nodes of 0.1.10 ran, as an adapter of [`Actor`].
 
-use super::{Msg, RingActor, RingState, adapt, pass_on};
+use super::{Adapter, Msg, RingActor, RingState, adapt, start};
 use crate::extension::{Extension, Packet};
 use crate::mechanism::{Intact, Mechanisms};
 use crate::release::Release;
@@ -77,6 +77,8 @@ impl<S> From<ActorState<S>> for GroupingState<S> {
     }
 }
 
+impl<S: Store<Key, Row>, M: Mechanisms> Adapter<S> for Grouping<S, M> {}
+
 impl<S: Store<Key, Row>, M: Mechanisms> Release for Grouping<S, M> {
     fn leaves_at_once(&self, _: Id, _: Id, msg: &Packet<Msg>) -> bool {
         matches!(msg, Packet::Extension(Extension::PromiseKeys(it)) if it.is_synced)
@@ -95,10 +97,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> stateright::actor::Actor for Grouping<S,
     type Random = ();
 
     fn on_start(&self, id: Id, storage: &Option<S>, out: &mut Out<Self>) -> GroupingState<S> {
-        let mut commands = Out::new();
-        let state = Actor::from(self.clone()).on_start(id, storage, &mut commands);
-        pass_on(commands, out);
-        state.into()
+        start(&self.clone().into(), id, storage, out)
     }
 
     fn on_msg(
