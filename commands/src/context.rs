@@ -12,6 +12,7 @@ use crate::level::Level;
 use crate::limits::Limits;
 use crate::message::{Message, MessageKind};
 use crate::move_state::{Ownership, Split};
+use crate::moves::MoveLimits;
 use crate::reply::Reply;
 use crate::rows::Rows;
 use crate::run::Header;
@@ -57,6 +58,8 @@ pub(crate) struct Context<'a> {
     pub in_transaction: bool,
     /// The keys of the chain, unless it has all keys that it may be asked for.
     pub ownership: Option<Box<Ownership>>,
+    /// The limits of the steps of moves, and of their notes.
+    pub move_limits: &'a MoveLimits,
     /// During a move: the first thing that the item has used of what stays, and of what moves.
     pub used: [Option<Used>; 2],
     /// During a move: the moving keys that the entry has used, with their databases.
@@ -113,6 +116,7 @@ impl<'a> Context<'a> {
             in_script: false,
             in_transaction: false,
             ownership: None,
+            move_limits: &MoveLimits::NODE,
             used: [None, None],
             touched: BTreeSet::new(),
             splits: Vec::new(),

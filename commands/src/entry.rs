@@ -15,6 +15,7 @@ use crate::limits::{
     BRIEF_BYTES, BRIEF_GROWTH, ENTRY_BYTES, ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES,
 };
 use crate::message::encode_signal;
+use crate::moves::MoveLimits;
 use crate::reply::Reply;
 use crate::rows::{Bytes, Rows, Table};
 use crate::run::{Header, Item, Run};
@@ -67,8 +68,20 @@ pub fn execute_with(
     index: u64,
     rows: &dyn Rows,
 ) -> Executed {
+    execute_limited(inputs, runs, scripts, index, rows, &MoveLimits::NODE)
+}
+
+/// Executes runs as [`execute_with`] does, with these limits for moves.
+pub fn execute_limited(
+    inputs: Option<&Inputs>,
+    runs: &[&[u8]],
+    scripts: &[&[u8]],
+    index: u64,
+    rows: &dyn Rows,
+    move_limits: &MoveLimits,
+) -> Executed {
     let ExecutedRef { writes, keys, replies, messages } =
-        execute_ref(inputs, runs, scripts, index, rows);
+        execute_in_chain(inputs, runs, scripts, index, rows, move_limits);
     Executed { writes: owned(writes, runs), keys, replies, messages }
 }
 
@@ -91,10 +104,22 @@ pub fn execute_ref(
     index: u64,
     rows: &dyn Rows,
 ) -> ExecutedRef {
+    execute_in_chain(inputs, runs, scripts, index, rows, &MoveLimits::NODE)
+}
+
+/// Executes runs on a chain's rows, and stores the time that they have used.
+fn execute_in_chain(
+    inputs: Option<&Inputs>,
+    runs: &[&[u8]],
+    scripts: &[&[u8]],
+    index: u64,
+    rows: &dyn Rows,
+    move_limits: &MoveLimits,
+) -> ExecutedRef {
     if let Some(Inputs { clock, .. }) = inputs {
         clock.resume(rows.get(Table::Parts, TIME_ROW).and_then(|row| Reader(&row.value).i64()));
     }
-    let mut done = execute_in(inputs, runs, scripts, index, rows, None);
+    let mut done = execute_in(inputs, runs, scripts, index, rows, None, move_limits);
     if let Some(time) = inputs.and_then(Inputs::time_to_store) {
         let at = done.writes.partition_point(|it| (it.0, &*it.1) < (Table::Parts, TIME_ROW));
         let time = RowValue::Owned(time.to_be_bytes().into());
@@ -112,6 +137,7 @@ pub(crate) fn execute_in(
     index: u64,
     rows: &dyn Rows,
     register: Option<(Option<&[u8]>, usize)>,
+    move_limits: &MoveLimits,
 ) -> ExecutedRef {
     // A ring's node has reserved memory for the batch and the stored value.
     let (register, stored) = register.unzip();
@@ -122,6 +148,7 @@ pub(crate) fn execute_in(
     let header = Header::default();
     let mut context = Context::new(rows, Some(index), &header, scripts);
     (context.register, context.inputs, context.buffer.runs) = (register, inputs, encoded);
+    context.move_limits = move_limits;
     context.load_ownership();
     if register.is_some() {
         // A register is one row, which the limit on values bounds.

@@ -8,6 +8,7 @@ pub use crate::register_layout::{Held, key, name};
 
 use crate::entry::{execute_in, read_in};
 use crate::inputs::Inputs;
+use crate::moves::MoveLimits;
 use crate::rows::{Bytes, Order, Row, Rows, Table};
 use crate::run::{Item, Run};
 use std::ops::Bound;
@@ -61,7 +62,9 @@ impl<'a> Register<'a> {
     ) -> (Option<Option<Held>>, Vec<Vec<u8>>) {
         inputs.inspect(|it| it.clock.resume(self.time()));
         let register = (self.key, self.held.as_ref().map_or(0, |held| held.value.len()));
-        let done = execute_in(inputs, runs, scripts, self.version + 1, self, Some(register));
+        let index = self.version + 1;
+        let done =
+            execute_in(inputs, runs, scripts, index, self, Some(register), &MoveLimits::NODE);
         let time = inputs.and_then(Inputs::time_to_store).or(self.time());
         let mut values =
             done.writes.into_iter().map(|(.., value)| value.map(|it| it.to_bytes(runs)));

@@ -7,7 +7,6 @@
 //! An object's number differs from chain to chain. So the name of one of its rows is the row's key
 //! without that number, and belongs to the key of the item before it.
 
-use super::walk::SLICE_WORK;
 use crate::codec::{Reader, put_sized};
 use crate::context::Context;
 use crate::error::{Error, Result};
@@ -15,9 +14,6 @@ use crate::layout::NOTE;
 use crate::move_state::{NotesEnd, Progress};
 use crate::rows::{Bytes, Table};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
-
-/// A note takes no further item once it has this many bytes.
-const NOTE_BYTES: usize = 32 << 10;
 
 /// What a note takes in the store besides its items.
 const OVERHEAD: u64 = 48;
@@ -77,10 +73,16 @@ fn row(number: u64) -> Vec<u8> {
 }
 
 /// Collects the items of new notes.
-#[derive(Default)]
-pub(super) struct Writer(Vec<Vec<u8>>);
+pub(super) struct Writer {
+    notes: Vec<Vec<u8>>,
+    note_bytes: usize,
+}
 
 impl Writer {
+    pub fn new(context: &Context) -> Writer {
+        Writer { notes: Vec::new(), note_bytes: context.move_limits.note_bytes }
+    }
+
     pub fn shared(&mut self) {
         self.note().push(SHARED);
     }
@@ -94,12 +96,12 @@ impl Writer {
         self.key(MAIN, db, key);
         let mut bytes = 0;
         for row in rows {
-            if bytes >= NOTE_BYTES {
+            if bytes >= self.note_bytes {
                 self.key(MAIN, db, key);
                 bytes = 0;
             }
             bytes += row.len() + 2;
-            if let Some(note) = self.0.last_mut() {
+            if let Some(note) = self.notes.last_mut() {
                 note.push(ROW);
                 put_sized(note, row);
             }
@@ -114,16 +116,16 @@ impl Writer {
 
     /// Returns a note with room for another item.
     fn note(&mut self) -> &mut Vec<u8> {
-        if self.0.last().is_none_or(|last| last.len() >= NOTE_BYTES) {
-            self.0.push(Vec::new());
+        if self.notes.last().is_none_or(|last| last.len() >= self.note_bytes) {
+            self.notes.push(Vec::new());
         }
-        let last = self.0.len() - 1;
-        &mut self.0[last]
+        let last = self.notes.len() - 1;
+        &mut self.notes[last]
     }
 
     /// Appends the notes to the stored ones.
     pub fn store(self, context: &mut Context, progress: &mut Progress) -> Result<()> {
-        for items in self.0 {
+        for items in self.notes {
             let NotesEnd { next, hash } = progress.end;
             let note = Note([&hash.to_be_bytes()[..], &items].concat().into());
             progress.note_bytes += note.size();
@@ -137,7 +139,7 @@ impl Writer {
 
 /// Deletes a slice of the notes before the one with this number. Says whether that was all.
 pub(super) fn trim(context: &mut Context, progress: &mut Progress, before: u64) -> Result<bool> {
-    let end = context.buffer.work + 4 * SLICE_WORK;
+    let end = context.buffer.work + context.move_limits.trim_work;
     while progress.first_note < before.min(progress.end.next) {
         if context.buffer.work >= end {
             return Ok(false);

@@ -25,10 +25,6 @@ pub(super) const OBJECT_TAGS: [u8; 4] = [ELEMENT, GARBAGE, DETACHED, CHUNK];
 /// The same for the rows that each chain has a copy of.
 pub(super) const SHARED_TAGS: [u8; 3] = [FUNCTION, LIBRARY, NOTIFICATIONS];
 
-/// A page takes no further row once it has this many bytes, or has cost this much work.
-const PAGE_BYTES: usize = 256 << 10;
-const PAGE_WORK: usize = 10_000;
-
 const KEY: u8 = 0;
 const SHARED: u8 = 1;
 const ROW: u8 = 2;
@@ -105,7 +101,7 @@ pub(super) fn read(
     {
         return Ok(None);
     }
-    let end_work = context.buffer.work + PAGE_WORK;
+    let end_work = context.buffer.work + context.move_limits.page_work;
     let mut page = Builder { records: Vec::new(), end_work, has: BTreeSet::new(), subject: None };
     let mut to = Position { seen: progress.end, ..from.clone() };
     while to.note < progress.end.next && !page.is_full(context) {
@@ -138,7 +134,7 @@ struct Builder {
 
 impl Builder {
     fn is_full(&self, context: &Context) -> bool {
-        self.records.len() >= PAGE_BYTES || context.buffer.work >= self.end_work
+        self.records.len() >= context.move_limits.page_bytes || context.buffer.work >= self.end_work
     }
 
     /// Adds a note's items from the position `at` on, and says whether it got to their end.

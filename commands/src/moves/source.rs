@@ -10,12 +10,6 @@ use crate::layout::{MainRow, Object, PLAIN_KEY_BYTES, main_key, object_prefix};
 use crate::move_state::{Counts, Mode, Outcome, Plan, Position, Progress, Role, Walk};
 use crate::rows::{Row, Table};
 
-/// The walk waits while the notes have more bytes than this.
-const FEW_BYTES: u64 = 64 << 10;
-
-/// A move whose notes have more bytes than this is cancelled.
-const MAX_NOTE_BYTES: u64 = 256 << 20;
-
 /// The most examples of split commands that are kept.
 const EXAMPLES: usize = 8;
 
@@ -39,7 +33,7 @@ pub(super) fn begin(
     }
     ownership.role = Role::Sending(plan.clone());
     progress.began = context.clock();
-    let mut notes = Writer::default();
+    let mut notes = Writer::new(context);
     if plan.copies() && !ownership.map.active().contains(&plan.target) {
         notes.shared();
     }
@@ -71,9 +65,9 @@ pub(super) fn advance(
     if (!plan.copies() || progress.splits > 0) && has_watched(context, &plan, progress) {
         cancel(chain, number, if plan.copies() { Outcome::Split } else { Outcome::Checked });
     } else if plan.copies() && trim(context, progress, applied.note)? {
-        let (mut notes, Progress { walk, found, note_bytes, .. }) =
-            (Writer::default(), &mut *progress);
-        if *note_bytes <= FEW_BYTES {
+        let mut notes = Writer::new(context);
+        let Progress { walk, found, note_bytes, .. } = &mut *progress;
+        if *note_bytes <= context.move_limits.pause_bytes {
             walk::slice(context, &plan.keys, walk, &mut |context, it| {
                 if ownership.owns(it.db, &it.key) {
                     notes.whole(it.db, &it.key);
@@ -155,7 +149,7 @@ pub(crate) fn note_entry(context: &mut Context) {
         // A change without its note would be lost in the move.
         chain = before.clone();
         cancel(&mut chain, number, Outcome::Refused);
-    } else if chain.progress.note_bytes > MAX_NOTE_BYTES {
+    } else if chain.progress.note_bytes > context.move_limits.backlog_bytes {
         cancel(&mut chain, number, Outcome::Backlog);
     }
     chain.save(context, &before).expect("an entry without limits can write small rows");
@@ -170,7 +164,7 @@ fn note_changes(context: &mut Context, progress: &mut Progress, has_shared: bool
             examples.push(split);
         }
     }
-    let mut notes = Writer::default();
+    let mut notes = Writer::new(context);
     if has_shared {
         notes.shared();
     }

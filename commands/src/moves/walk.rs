@@ -11,9 +11,6 @@ use crate::shard_map::Selection;
 use crate::slices::Found;
 use crate::slices::by_name::{ByName, name_in, ordered};
 
-/// The work after which a step ends its slice. Clients' writes wait behind it.
-pub(super) const SLICE_WORK: usize = 4000;
-
 /// A copy of a chain's rows. Changes take effect with [`Chain::save`].
 #[derive(Clone)]
 pub(super) struct Chain {
@@ -43,7 +40,7 @@ pub(super) fn slice(
     walk: &mut Walk,
     each: &mut dyn FnMut(&mut Context, &Found) -> Result<()>,
 ) -> Result<()> {
-    let end = context.buffer.work + SLICE_WORK;
+    let end = context.buffer.work + context.move_limits.walk_work;
     while !walk.is_done() {
         context.db = walk.db;
         let mut listing = match &walk.after {
