@@ -26,6 +26,7 @@ mod rollback;
 mod roster;
 mod route;
 mod snapshot;
+mod spec_steps;
 mod steps;
 
 use crate::checker::erased::{Searchable, search};

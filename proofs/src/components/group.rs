@@ -4,6 +4,8 @@
 //! of `x` reaches any nodes as a proposal, and node 1 also as a copy. The ring may move on without
 //! node 0 and the client, and choose a third value at other nodes.
 
+mod shapes;
+
 use super::{System, steps};
 use crate::sorted::{VecMap, VecSet};
 use chainring_model::kv::{Key, OpId, Value};
@@ -25,7 +27,7 @@ const CURRENT: &str = "a group misses no value that was chosen before it began";
 
 type Disk = MapStore<ring::Key, ring::Row>;
 
-pub(super) fn systems() -> [System; 2] {
+pub(super) fn systems() -> [System; 3] {
     use Fault::{Client, Node};
     [
         System::new(
@@ -49,6 +51,7 @@ pub(super) fn systems() -> [System; 2] {
             |fault| Setup { groups: 2, fault },
             &[("a group counts answers to an earlier one", Client(Rule::OwnAnswers), CURRENT)],
         ),
+        shapes::system(),
     ]
 }
 

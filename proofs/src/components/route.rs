@@ -5,6 +5,7 @@
 //! as a refusal, which may come at any time.
 
 use super::System;
+use super::spec_steps::{self, Refines, Taken, take};
 use chainring_model::chain::Reads;
 use chainring_model::front::queue::{self, Answer, Queue};
 use chainring_model::front::routing::Routing;
@@ -86,31 +87,36 @@ struct World {
 
 /// The specification's state, and the first of its conditions that a step has broken.
 #[derive(Clone, Debug, PartialEq)]
-struct Spec(State, Step);
+struct Spec {
+    state: State,
+    verdict: Step,
+    taken: Taken,
+}
 
 impl Hash for Spec {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        format!("{self:?}").hash(hasher);
+        (format!("{:?}", self.state), self.verdict).hash(hasher);
     }
 }
 
 impl World {
     fn step(&mut self, action: Action) -> Option<()> {
         let first = |queue: &Queue<Write>| queue.commands().front().map(|it| Command(it.0));
-        let Spec(spec, verdict) = &mut self.spec;
-        let mut follow = |step: Step| *verdict = verdict.and(step);
+        let spec = &mut self.spec;
+        let mut verdict = spec.verdict;
+        let mut follow = |step: Step| verdict = verdict.and(step);
         match action {
             Action::Move => self.moves = (self.moves < MOVES).then_some(self.moves + 1)?,
             Action::Learn => self.known = self.moves % 2,
             Action::TakeMap => {
                 let has_commands = self.queues.iter().any(|it| !it.commands().is_empty());
                 self.routing.on_newer_map(self.known, has_commands);
-                follow(spec.switch(Chain(*self.routing.map())));
+                follow(take!(spec.switch(Chain(*self.routing.map()))));
             }
             Action::Read => {
                 self.read = (self.read < COMMANDS).then_some(self.read + 1)?;
                 self.queues[usize::from(*self.routing.map())].push(Write(self.read));
-                follow(spec.push(Command(self.read), Chain(*self.routing.map())));
+                follow(take!(spec.push(Command(self.read), Chain(*self.routing.map()))));
             }
             Action::Send(chain) => {
                 let queue = &mut self.queues[usize::from(chain)];
@@ -118,7 +124,7 @@ impl World {
                 self.sent = (self.sent < REQUESTS).then_some(self.sent + 1)?;
                 queue.on_sent(queue.next_run(|it| it.0 == command.0)?);
                 self.flights[usize::from(chain)] = Some((self.sent, None));
-                follow(spec.send(command, Request(self.sent)));
+                follow(take!(spec.send(command, Request(self.sent))));
             }
             Action::Execute(chain) => {
                 let flight = self.flights[usize::from(chain)].as_mut().filter(|it| it.1.is_none());
@@ -126,7 +132,7 @@ impl World {
                 let command = first(&self.queues[usize::from(chain)])?;
                 let owns = *outcome.insert(chain == self.moves % 2);
                 self.executed.extend(owns.then_some(command.0));
-                follow(spec.execute(Chain(chain), Request(*request), command, owns));
+                follow(take!(spec.execute(Chain(chain), Request(*request), command, owns)));
             }
             Action::Return(chain) => {
                 let has_run = self.flights[usize::from(chain)].take()?.1?;
@@ -135,10 +141,10 @@ impl World {
                 queue.on_returned();
                 if has_run {
                     queue.on_answer(Answer::Reply);
-                    follow(spec.reply(command, true));
+                    follow(take!(spec.reply(command, true)));
                 } else {
                     self.routing.on_moved();
-                    follow(spec.retry(command));
+                    follow(take!(spec.retry(command)));
                 }
             }
             Action::RefuseOtherKey => self.routing.on_moved(),
@@ -147,10 +153,19 @@ impl World {
                 for write in self.routing.switch(self.known, &mut self.queues, |it| it.0.into())? {
                     self.queues[usize::from(*self.routing.map())].push(write);
                 }
-                follow(spec.switch(Chain(*self.routing.map())));
+                follow(take!(spec.switch(Chain(*self.routing.map()))));
             }
         }
+        self.spec.verdict = verdict;
         Some(())
+    }
+}
+
+impl Refines for Setup {
+    const SPECIFICATION: &str = "routes";
+
+    fn taken(world: &World) -> &Taken {
+        &world.spec.taken
     }
 }
 
@@ -169,7 +184,11 @@ impl Model for Setup {
             read: 0,
             sent: 0,
             executed: Vec::new(),
-            spec: Spec(State::new(scope.with::<Request>(1 + REQUESTS)), Ok(())),
+            spec: Spec {
+                state: State::new(scope.with::<Request>(1 + REQUESTS)),
+                verdict: Ok(()),
+                taken: Taken::default(),
+            },
         }]
     }
 
@@ -200,12 +219,14 @@ impl Model for Setup {
 
     fn properties(&self) -> Vec<Property<Self>> {
         type Claim = Property<Setup>;
-        vec![
+        let mut all = vec![
             Claim::always(IN_ORDER, |_, it| it.executed.iter().zip(1..).all(|(a, b)| *a == b)),
-            Claim::always(REFINES, |_, world| world.spec.1.is_ok()),
+            Claim::always(REFINES, |_, world| world.spec.verdict.is_ok()),
             Claim::sometimes("all writes run after two refusals", |_, world| {
                 world.executed.len() == usize::from(COMMANDS) && world.sent == REQUESTS
             }),
-        ]
+        ];
+        all.extend(spec_steps::properties(self));
+        all
     }
 }
