@@ -32,7 +32,8 @@
 //! are no mutations, and `run` tries none of them.
 //!
 //! The score is of the unit tests, the default models of up to 50,000 states, the scripted runs,
-//! and 50 seeds of each simulation. Function arguments are not mutated, nor are `mechanism.rs`,
+//! and 50 seeds of each simulation. The moves between chains, in `commands/`, meet only models.
+//! Function arguments are not mutated, nor are `mechanism.rs`,
 //! `prune.rs`, `obsolete.rs`, `mutants.rs`, `shipped.rs`, `sources.rs` and `model/store/`.
 
 mod arms;

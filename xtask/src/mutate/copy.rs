@@ -24,9 +24,22 @@ const LEFT_OUT: [&str; 7] = [
     "tests.rs",
 ];
 
+/// What the paths of mutated files begin with: the protocols, and the moves between chains.
+const MUTATED: [&str; 5] = [
+    "model/src/",
+    "commands/src/mover.rs",
+    "commands/src/moves.rs",
+    "commands/src/moves/",
+    "commands/src/ownership.rs",
+];
+
+/// The folders of those files' crates. Each gets the module `mutation`.
+const CRATES: [&str; 2] = ["model", "commands"];
+
 /// What models, schedules and simulations are made of.
-const CHECKED: [&str; 5] = [
+const CHECKED: [&str; 6] = [
     "model/",
+    "commands/src/",
     "proofs/src/",
     "xtask/src/mutate/checks.rs",
     "xtask/src/mutate/switch.rs",
@@ -87,10 +100,12 @@ pub fn build(root: &Path, folder: &Path) -> Result<Build, String> {
             tested.update(&bytes);
         }
         if !is_mutated(file) {
-            write(&source.join(file), &bytes)?;
+            write(&source.join(file), &with_switch(file, bytes))?;
         }
     }
-    write(&source.join("model/src/mutation.rs"), SWITCH.as_bytes())?;
+    for name in CRATES {
+        write(&source.join(name).join("src/mutation.rs"), SWITCH.as_bytes())?;
+    }
     let remembered = folder.join("broken.txt");
     let broken = fs::read_to_string(&remembered).unwrap_or_default();
     let mut broken: BTreeSet<String> = broken.lines().map(str::to_string).collect();
@@ -208,7 +223,16 @@ pub fn tracked(root: &Path) -> Result<Vec<String>, String> {
 
 fn is_mutated(file: &str) -> bool {
     let name = file.rsplit('/').next().unwrap_or(file);
-    file.starts_with("model/src/") && !LEFT_OUT.contains(&name)
+    MUTATED.iter().any(|it| file.starts_with(it)) && !LEFT_OUT.contains(&name)
+}
+
+/// Declares the module `mutation` in a file, if that is the root of a mutated crate.
+fn with_switch(file: &str, text: Vec<u8>) -> Vec<u8> {
+    if file.strip_suffix("/src/lib.rs").is_some_and(|name| CRATES.contains(&name)) {
+        [b"#![allow(warnings)] ", &text[..], b"pub mod mutation;\n"].concat()
+    } else {
+        text
+    }
 }
 
 type Mutated = (BTreeMap<String, u64>, Vec<Point>, Places);
@@ -218,11 +242,8 @@ fn mutate(root: &Path, source: &Path, broken: &BTreeSet<String>) -> Result<Mutat
     let places = each_source(root, broken, |of| {
         let Source { path, text, .. } = *of;
         let edits = Finder::search(of, points.len() + 1).map_err(|why| format!("{path}: {why}"))?;
-        let (mut applied, places) = Edits::applied(&edits, text);
-        if path == "model/src/lib.rs" {
-            applied = format!("#![allow(warnings)] {applied}pub mod mutation;\n");
-        }
-        write(&source.join(path), applied.as_bytes())?;
+        let (applied, places) = Edits::applied(&edits, text);
+        write(&source.join(path), &with_switch(path, applied.into_bytes()))?;
         points.extend(edits.points.clone());
         Ok(places.into_iter().zip(edits.points).collect())
     })?;
@@ -277,7 +298,9 @@ pub fn executable(source: &Path, folder: &Path, arguments: &[&str]) -> Result<Pa
 
 /// The mutations that keep the protocols from compiling.
 fn errors(source: &Path, folder: &Path, places: &Places) -> Result<BTreeSet<String>, String> {
-    let check = ["check", "--release", "--package", "chainring-model", "--message-format", "json"];
+    let packages = CRATES.map(|name| format!("--package=chainring-{name}"));
+    let mut check = vec!["check", "--release", "--keep-going", "--message-format=json"];
+    check.extend(packages.iter().map(String::as_str));
     let messages = cargo(source, folder, &check)?;
     let mut found = BTreeSet::new();
     for message in messages.iter().map(|message| &message["message"]) {

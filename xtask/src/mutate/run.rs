@@ -185,6 +185,7 @@ fn baseline(folder: &Path, build: &Build, options: &Options) -> Result<Vec<Known
     let file = Mutex::new(append(&folder.join("baseline.jsonl"))?);
     let done = side_by_side(&missing, |check| {
         let notes = folder.join(format!("notes-{}.txt", check.name.replace(' ', "-")));
+        let _ = fs::remove_file(&notes); // a stopped run may have left it
         let start = Instant::now();
         let variable = ("MUTATION_NOTES", notes.as_os_str());
         let seen = observe(build, &check.name, variable, LONGEST)?;

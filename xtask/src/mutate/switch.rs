@@ -1,6 +1,6 @@
 //! What the mutated protocols ask at each point that can be mutated: is it this one?
 //!
-//! `mutate build` puts this file into its copy of `model/`, as the module `mutation`. Which
+//! `mutate build` puts this file into each mutated crate, as the module `mutation`. Which
 //! mutation is on is an environment variable, so one program is the protocol with any of them.
 //! Where none is on, and the name of a file is given, the points are written there that *could make
 //! a difference* in this run: at which the mutated value was another one, once at least. The arms
@@ -17,9 +17,10 @@ static CHOSEN: LazyLock<usize> = LazyLock::new(|| {
     number.unwrap_or(if NOTES.is_some() { LISTENS } else { 0 })
 });
 
-/// Where the points go that could make a difference.
-static NOTES: LazyLock<Option<File>> =
-    LazyLock::new(|| File::create(std::env::var_os("MUTATION_NOTES")?).ok());
+/// Where the points go that could make a difference. All mutated crates append to it.
+static NOTES: LazyLock<Option<File>> = LazyLock::new(|| {
+    File::options().create(true).append(true).open(std::env::var_os("MUTATION_NOTES")?).ok()
+});
 
 /// No mutation is on, and the points are written down.
 const LISTENS: usize = usize::MAX;
