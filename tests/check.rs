@@ -124,6 +124,54 @@ fn a_check_says_in_words_what_holds() {
 }
 
 #[test]
+fn a_check_names_its_system_first_and_counts_refined_steps_on_request() {
+    let text = said(&words("check chain-one"), 0);
+    assert!(text.starts_with("Searching every state of chain-one (a chain of one"), "{text}");
+    assert!(!text.contains("refinement:"), "{text}");
+    assert!(said(&words("check chain-one -v"), 0).contains("\nrefinement: "));
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_counterexample_is_short_and_ends_with_what_the_clients_saw() {
+    let check = words("check chain-new-head --mutant no-lease-wait");
+    let text = said(&check, 0);
+    for part in [
+        ". g0 > r0: ReadBatch: GET x\n",
+        "s0: GET x returned absent in step ",
+        "`GET x` began after `SET x a` had returned",
+    ] {
+        assert!(text.contains(part) && !text.contains('{'), "{part}: {text}");
+    }
+    assert!(said(&[&check[..], &["-v"]].concat(), 0).contains("ReadBatch { id: "));
+}
+
+/// `proofs/tests` shows that each mutant is caught in the model that the list gives for it.
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_quick_set_has_the_model_of_each_mutant_or_names_it() {
+    let list = |args: &[&str]| json(args).as_array().expect("a list").clone();
+    let mutants = list(&words("check --mutants --list --json"));
+    let models = list(&words("check --list --json"));
+    for (set, groups) in [("quick-chain", &["Chain"][..]), ("quick-ring", &["Quorum", "Ring"])] {
+        let quick = list(&["check", set, "--list", "--json"]);
+        let text = said(&["check", set, "--max-memory", "1MB"], 2).replace('\n', " ");
+        let (_, larger) = text.split_once("larger models: ").expect(&text);
+        let larger = Vec::from_iter(larger.split(". ").next().expect(larger).split(", "));
+        for model in &models {
+            let [name, group] = ["name", "group"].map(|it| model[it].as_str().expect(it));
+            if groups.iter().any(|it| group.starts_with(it))
+                && mutants.iter().any(|it| it["model"] == name)
+            {
+                let is_quick = quick.iter().any(|it| it["name"] == name);
+                assert_ne!(is_quick, larger.contains(&name), "{name}");
+            }
+        }
+        assert!(quick.len() > larger.len(), "{text}");
+    }
+}
+
+#[test]
 fn a_walk_that_makes_no_sense_is_refused() {
     for (args, code, what) in [
         (&["--walk", "raft"][..], 64, "write `chain` or `ring`"),

@@ -318,3 +318,21 @@ fn the_picture_in_the_readme_is_drawn_by_the_command_beside_it() {
         "draw it anew: chainring draw --mutant \"no lease wait\" --out docs/stale-read.svg"
     );
 }
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
+fn the_pages_fit_a_phone() {
+    let Some(mut browser) = Browser::start() else { return };
+    let explorer = Explorer::start(&["chain-new-head"]);
+    let widest = "(parts) => Math.max(...[...document.querySelectorAll(parts)]
+        .map((it) => it.getBoundingClientRect().right), document.documentElement.scrollWidth)";
+    browser.resize(390, 844);
+    for route in ["/tour/chain/4", "/tour/ring/4", &explorer.page, "/"] {
+        browser.open(&format!("http://{}{route}", explorer.addr));
+        let right = browser.look(widest, &json!(["figure svg, .node, td"]));
+        assert!(right.as_f64().expect("a number") <= 390.0, "{route}: {right}");
+    }
+    let width = "() => document.querySelector('td:nth-child(2)').offsetWidth";
+    assert!(browser.look(width, &json!([])).as_u64() > Some(300), "a description has a whole line");
+    assert_eq!(browser.close(), Vec::<String>::new());
+}

@@ -109,6 +109,7 @@ pub mod chain {
     pub(crate) mod walk;
     pub mod world;
 
+    pub(crate) use reached::FAILOVER;
     pub use reached::Reached;
     pub use setup::{Client, CrashTargets, PermanentFaults, Retention, Setup, Stored};
     pub use world::FIRST_EPOCH;

@@ -69,7 +69,7 @@ pub const UNKNOWN: u8 = 3;
 const AGAIN: Duration = Duration::from_secs(1);
 
 /// How often `--wait` says what it is waiting for.
-const PROGRESS: Duration = Duration::from_secs(5);
+const PROGRESS: Duration = Duration::from_secs(2);
 
 /// Prints the status of a cluster; the exit code is the verdict's.
 pub fn run(args: &StatusArgs) -> Result<ExitCode, String> {

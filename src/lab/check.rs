@@ -10,6 +10,7 @@ mod lines;
 mod list;
 mod meaning;
 mod mutants;
+mod quick;
 mod refinement;
 mod screen;
 mod search;
@@ -43,6 +44,7 @@ pub struct CheckArgs {
     /// Models by name or by prefix: `chain` means all whose names begin with `chain-`, and
     /// `chain-reads*` all that begin with `chain-reads`. A model that is explored only in part
     /// needs its full name. `spec` or `spec-NAME` searches the specifications of `chainring prove`.
+    /// `quick-chain` and `quick-ring` are the small models that catch most of a protocol's mutants.
     /// `components` means the state machines beside the protocols, such as `connection`.
     /// With flags such as --replicas, `chain` or `ring` is a system of your own.
     /// [default: all but the specifications and the ones that --deep adds]
@@ -55,7 +57,8 @@ pub struct CheckArgs {
     #[arg(long, conflicts_with_all = ["list", "mutants", "simulate", "certificate", "json"])]
     #[arg(conflicts_with_all = ["files", "mutant", "verbose"])]
     bounds: bool,
-    /// Print each model's configuration and every property.
+    /// Print each model's configuration, every property, the counts of the refinement check, and
+    /// all fields of a counterexample's messages.
     #[arg(short, long)]
     verbose: bool,
     /// Also run the models that take minutes each.
@@ -159,7 +162,7 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
         let watch = || screen.watch(Numbered { number: 1, of: 1 }, "the moment", None);
         let crashes = args.system.crashes.unwrap_or(0);
         long_search::warn();
-        return from::check(&args.from, crashes, lacks()?, watch, || screen.clear());
+        return from::check(args, crashes, lacks()?, watch, || screen.clear());
     }
     if let (Some(mutant), Some(file)) = (&args.mutant, &args.script) {
         return script::write(mechanism(mutant)?, file).map(|()| ExitCode::SUCCESS);
@@ -217,6 +220,9 @@ fn check_selection(
         }
         return Ok(ExitCode::SUCCESS);
     }
+    if !args.json {
+        quick::say_what_is_left_out(&args.models);
+    }
     long_search::warn_unless_small(&entries, &components);
     if args.refinement {
         return Ok(refinement::check(&mutants::of(named)?, args.verbose, args.json));
@@ -231,11 +237,13 @@ fn check_selection(
         if let Some(System { name, .. }) = components.first().filter(|_| named.is_some()) {
             return Err(format!("`{name}` has no such mutant: `--mutants --list` prints its own"));
         }
-        return Ok(mutants::check_one(mutant, named, screen, args.json));
+        return Ok(mutants::check_one(mutant, named, screen, args));
     }
     if let Some(entry) = custom.filter(|_| !args.json) {
         say!("{}", list::wrapped(&(entry.configuration() + &list::features(&entry)), ""));
         custom::caveat(&entry).inspect(|caveat| say!("{}", list::wrapped(caveat, "")));
+    } else if !args.json {
+        say!("{}", list::wrapped(&search::introduction(&entries, &components), ""));
     }
     search::check_models(args, &entries, &components, screen)
 }

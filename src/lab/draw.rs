@@ -106,21 +106,6 @@ pub fn draw(args: &DrawArgs) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints the steps of a run, with their numbers.
-pub fn say_steps(picture: &Picture) {
-    let again = picture.rows.iter().filter(|row| row.is_step).position(|row| row.is_again);
-    for (number, step) in picture.steps().enumerate() {
-        if again == Some(number) {
-            say!("       and these steps repeat forever:");
-        }
-        say!("  {:>3}. {step}", number + 1);
-    }
-    // A failure of the refinement check follows the property's description.
-    if let Some(chainring_proofs::picture::Ending::Falls(_, text)) = &picture.ending {
-        text.lines().skip(1).for_each(|line| say!("       {line}"));
-    }
-}
-
 /// Writes a picture where it is wanted.
 pub fn write(picture: &Picture, out: &Path) -> Result<(), String> {
     let written = if is_drawing(out)? { picture.to_svg(WIDTH) } else { page(picture) };

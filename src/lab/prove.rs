@@ -2,7 +2,7 @@
 
 use crate::cli::common::output;
 use crate::lab::draw::{self, states};
-use crate::lab::spec;
+use crate::lab::{spec, waiting};
 use chainring_spec::{Mutant, Proof, Solver, Specification};
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
@@ -60,7 +60,8 @@ fn run_proofs(all: &[Specification], solver: Solver, args: &ProveArgs) -> Result
     let mut passed = true;
     for specification in all {
         let (name, start) = (specification.name(), Instant::now());
-        let (proof, refutation) = specification.prove_or_refute(solver, args.without.as_deref())?;
+        let prove = || specification.prove_or_refute(solver, args.without.as_deref());
+        let (proof, refutation) = waiting::during(&format!("proving {name}"), prove)?;
         if let Proof::Proved(_) = proof {
             say!("ok    {name}: {proof} in {:.1} s", start.elapsed().as_secs_f64());
             let sentence = |name| specification.sentence(name).unwrap_or_default();
@@ -109,7 +110,8 @@ fn run_mutants(all: &[Specification], solver: Solver) -> Result<bool, String> {
     let [mut broken, mut unproved, mut needless, mut failed] = [0; 4];
     for specification in all {
         for rule in specification.rules() {
-            let mutant = specification.mutant(solver, rule)?;
+            let doing = format!("proving {} without `{rule}`", specification.name());
+            let mutant = waiting::during(&doing, || specification.mutant(solver, rule))?;
             let (mark, count) = match mutant {
                 Mutant::Unsafe(_) => ("ok", &mut broken),
                 Mutant::Unproved(_) => ("ok", &mut unproved),

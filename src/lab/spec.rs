@@ -3,7 +3,7 @@
 use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::cli::me;
-use crate::lab::long_search;
+use crate::lab::{long_search, waiting};
 use chainring_proofs::checker::run::grouped;
 use chainring_spec::Specification;
 use serde_json::json;
@@ -55,7 +55,7 @@ pub fn check(models: &[String], list: bool, verbose: bool, json: bool) -> Result
         let mut report = json!({ "name": name, "configuration": system });
         let mut text = format!("{name:17}  {system}");
         if !list {
-            let search = specification.model().search();
+            let search = waiting::during(&name, || specification.model().search());
             let (mut mark, mut details, mut properties) = ("ok", String::new(), Vec::new());
             for (property, failure) in &search.properties {
                 if failure.is_some() {

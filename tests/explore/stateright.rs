@@ -72,6 +72,27 @@ fn a_click_takes_a_step_and_both_explorers_link_to_the_same_state() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
+fn a_failover_starts_with_the_crash_and_its_next_steps_are_in_sight() {
+    let Some(mut browser) = Browser::start() else { return };
+    let explorer = Explorer::start(&["chain-new-head"]);
+    browser.resize(1366, 768);
+    browser.open(&format!("http://{}{}", explorer.addr, explorer.page));
+    assert!(browser.sees("A guided run of the chain"));
+    browser.click("the head crashed and a write committed in the next view");
+    browser.click("This state in stateright's Explorer");
+    shows(&mut browser, ".is-selected-state", "r2 > g0: Reply");
+    let path = browser.look("() => document.querySelector('.path-list').innerText", &json!([]));
+    let path = path.as_str().expect("text");
+    assert!(path.find("r0: crash").expect(path) < path.find("c0: Suspect r0").expect(path));
+    assert_eq!(path.lines().find(|step| step.len() > 60), None);
+    eventually("the next steps are in sight", || browser.sees("r0: recover"));
+    browser.click("A guided run of the chain");
+    assert!(browser.sees("Next"));
+    assert_eq!(browser.close(), Vec::<String>::new());
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn the_property_that_a_mutant_violates_is_shown() {
     let Some(mut browser) = Browser::start() else { return };
     let explorer = Explorer::start(&["--mutant", "no epoch check"]);

@@ -65,6 +65,13 @@ impl Browser {
         Some(browser)
     }
 
+    /// Gives the page a screen of this size.
+    pub fn resize(&mut self, width: u32, height: u32) {
+        let screen =
+            json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
+        self.call("Emulation.setDeviceMetricsOverride", &screen);
+    }
+
     /// Opens a page by its address.
     pub fn open(&mut self, url: &str) {
         let opened = self.call("Page.navigate", &json!({ "url": url }));

@@ -1,6 +1,7 @@
 //! Builds the model for a chain configuration.
 
 use super::invariants::{leases_end, may_leave_early, nothing_given_up, of_chain};
+use super::reached::failover;
 use super::reductions::{Senders, equivalent_senders, is_in_order, is_unseen, measured};
 use super::setup::Setup;
 use super::world::{
@@ -95,6 +96,7 @@ impl Setup {
             model = model.property(nothing_given_up());
         }
         let reached = self.reached.iter().map(|reached| reached.property());
+        let reached = reached.chain(super::models::shows_failover(self).then(failover));
         // Losing disks destroys copies, and may leave the chain stuck for good.
         let resting = [Claim::NoDeadEnd, Claim::Copies];
         let not_claimed = match (self.disks_lost, self.ends_early) {

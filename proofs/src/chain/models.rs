@@ -6,6 +6,8 @@ mod disks;
 mod shipped;
 mod unreduced;
 
+pub(super) use shipped::shows_failover;
+
 use super::reached::Reached;
 use super::setup::{Client, Fault, Mortal, Setup, Since, Stored};
 use crate::checker::crash_points::Order;

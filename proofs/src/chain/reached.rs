@@ -2,8 +2,8 @@
 
 use crate::chain::world::FIRST_EPOCH;
 use crate::chain::world::{
-    Member, SystemAccess, World, chain, coordinators, finished, members, messages, newest,
-    replicas, teachings,
+    Member, SystemAccess, World, believed, chain, coordinators, finished, members, messages,
+    newest, replicas, teachings,
 };
 use crate::machine::single;
 use chainring_model::chain::msg::{Changes, Reply, Request, Resumed, Scanned};
@@ -209,6 +209,25 @@ impl Reached {
         };
         Property::sometimes(self.name(), holds)
     }
+}
+
+/// The name of the [`failover`] property.
+pub(crate) const FAILOVER: &str = "the head crashed and a write committed in the next view";
+
+/// Builds the property that the head has crashed, and that its disk lacks a write which is
+/// acknowledged. Only a later view can have committed that write.
+pub(super) fn failover<W: World>() -> Property<W> {
+    Property::sometimes(FAILOVER, |world, state| {
+        let system = W::system(state);
+        let Some(head) = first_view(world).and_then(|view| view.head()) else { return false };
+        let has_crashed = believed(system, head).is_none_or(|replica| replica.lease.boot > 1);
+        let members = members(system);
+        let mut stored = members.iter().filter(|member| member.id == head);
+        let acknowledged = system.history().acknowledged();
+        has_crashed
+            && stored
+                .any(|it| acknowledged.iter().any(|id| !it.has_logged(id) && !it.has_applied(id)))
+    })
 }
 
 fn all_returned<W: World>(world: &W, state: &W::State) -> bool {

@@ -52,6 +52,14 @@ pub struct Next {
     pub line: String,
 }
 
+/// Abbreviates a step, such as `g0 > r0: Request { … }`, to one short line.
+fn short_step(line: &str) -> String {
+    match line.split_once(": ") {
+        Some((who, what)) => format!("{who}: {}", short(what, &[])),
+        None => line.to_string(),
+    }
+}
+
 impl<A, H> Checked<A, H>
 where
     A: Prune + Internable,
@@ -63,12 +71,10 @@ where
         let (state, _) = steps.last()?;
         let mut actions = Vec::new();
         self.actions(state, &mut actions);
-        let names = self.names();
         let changes = |(place, action): (usize, _)| {
             self.next_state(state, Clone::clone(&action))?;
             let line = self.format_in(state, &action);
-            let (who, what) = line.split_once(": ")?;
-            Some(Next { place, label: format!("{who}: {}", short(what, &names)), line })
+            Some(Next { place, label: short_step(&line), line })
         };
         let next: Vec<_> = actions.into_iter().enumerate().filter_map(changes).collect();
         let is_end = next.is_empty();

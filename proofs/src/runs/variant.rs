@@ -133,7 +133,27 @@ impl Variant {
             (true, _) => format!("no run of `{}` shows that", entry.name),
         })?;
         let path = self.shortened_in(pruning, &trace.path, verdict.property);
-        self.drawn(pruning, &path, Some(verdict.property))
+        let picture = self.drawn(pruning, &path, Some(verdict.property))?;
+        let is_failover = verdict.property == crate::chain::FAILOVER;
+        let reordered = is_failover.then(|| self.with_earliest_crash(&picture, verdict.property));
+        Ok(reordered.flatten().unwrap_or(picture))
+    }
+
+    /// Moves a run's crash as far forward as `property` allows, without the crashed actor's later
+    /// timers. A state does not show when its crash happened, so a search may put it last.
+    fn with_earliest_crash(&self, picture: &Picture, property: &str) -> Option<Picture> {
+        let steps = Vec::from_iter(picture.steps());
+        let place = steps.iter().position(|step| step.ends_with(": crash"))?;
+        let of_actor = steps[place].strip_suffix("crash")?;
+        (0..place).find_map(|earlier| {
+            let later = steps[earlier..].iter().filter(|step| !step.starts_with(of_actor));
+            let run = Vec::from_iter(
+                steps[..earlier].iter().chain([&steps[place]]).chain(later).copied(),
+            );
+            let followed = self.entry.follow_lacking(self.lack(), &run.join("\n"), Some(property));
+            followed.fell?;
+            self.drawn(Pruning::Steps, &followed.trace.path, Some(property)).ok()
+        })
     }
 
     /// Cuts a path that a check printed at the first state that violates `property`.

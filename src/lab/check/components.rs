@@ -1,6 +1,6 @@
 //! Selects the models of a node's components, such as `connection`, which are not in the catalogue.
 
-use super::CheckArgs;
+use super::{CheckArgs, quick};
 use crate::lab::variant::is_spelled;
 use chainring_proofs::catalogue::{self, Effort};
 use chainring_proofs::components::{self, System};
@@ -43,7 +43,7 @@ pub(super) fn select(args: &CheckArgs) -> Result<Selection, String> {
         return Ok(Selection { components, others: Some(others) });
     }
     components.retain(|system| args.models.iter().any(|model| names(model, system)));
-    Ok(Selection { components, others: Some(others).filter(|it| !it.is_empty()) })
+    Ok(Selection { components, others: Some(quick::expand(&others)).filter(|it| !it.is_empty()) })
 }
 
 fn names(model: &str, system: &System) -> bool {

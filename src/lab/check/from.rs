@@ -1,7 +1,9 @@
 //! `chainring check --from`: searches for violations from a given moment of a traced run.
 
+use super::CheckArgs;
 use crate::cli::common::claims::{Claims, Evidence};
 use crate::lab::draw;
+use crate::lab::story;
 use chainring::config::Protocol;
 use chainring::node::trace::{self, ChainNode, RingRole, Watcher};
 use chainring_model::Mechanism;
@@ -105,7 +107,7 @@ impl Watcher<RingRole> for Seen {}
 
 /// Searches from the traced moment, and shows progress. Succeeds only if it finds no violation.
 pub fn check(
-    args: &FromArgs,
+    CheckArgs { from: args, verbose, .. }: &CheckArgs,
     crashes: u8,
     lacks: Option<Mechanism>,
     watch: impl Fn() -> Progress,
@@ -137,7 +139,7 @@ pub fn check(
     let fallen = report.properties.iter().find(|verdict| !verdict.stands);
     if let (Some(verdict), Some(mut picture)) = (fallen, picture) {
         say!("`{}` can still be violated:", verdict.property);
-        draw::say_steps(&picture);
+        story::say(&picture, verdict.property, *verbose);
         picture.title = "What could still go wrong".to_string();
         picture.ending = Some(Ending::of(verdict.property));
         draw::write(&picture, &args.out)?;

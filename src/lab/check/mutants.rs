@@ -1,13 +1,14 @@
 //! `chainring check --mutants` and `--mutant`: protocols with a deliberate bug, which must fail.
 
+use super::CheckArgs;
 use super::lines::{Numbered, is_partial};
 use super::screen::Screen;
 use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::cli::me;
-use crate::lab::draw;
 use crate::lab::table::count;
 use crate::lab::variant::{say_how_to_open, say_how_to_open_run};
+use crate::lab::{story, waiting};
 use chainring_proofs::catalogue::{Entry, Steps};
 use chainring_proofs::checker::run::{Trace, Watcher, grouped};
 use chainring_proofs::claim::{self, Claim};
@@ -116,7 +117,7 @@ pub fn check_one(
     mutant: &AnyMutant,
     entries: Option<&[Entry]>,
     screen: Screen,
-    json: bool,
+    &CheckArgs { json, verbose, .. }: &CheckArgs,
 ) -> ExitCode {
     let entries = entries.unwrap_or(std::slice::from_ref(mutant.entry()));
     if !json {
@@ -128,7 +129,7 @@ pub fn check_one(
         let place = Numbered { number: index + 1, of: entries.len() };
         let catch = variant.hunt(Some(screen.watch(place, entry.name, None)));
         screen.clear();
-        catch.iter().filter(|_| !json).for_each(|catch| print(&variant, catch));
+        catch.iter().filter(|_| !json).for_each(|catch| print(&variant, catch, verbose));
         catches.extend(catch);
     }
     finish(&catches, json)
@@ -137,7 +138,7 @@ pub fn check_one(
 /// Runs a component's mutant, and prints its counterexample. Succeeds only if it is caught.
 pub fn check_component(name: &str, system: &System, json: bool) -> ExitCode {
     let named = system.mutants.iter().filter(|mutant| mutant.name == name);
-    let catches = Vec::from_iter(named.map(|mutant| system.hunt(mutant)));
+    let catches = Vec::from_iter(named.map(|it| waiting::during(system.name, || system.hunt(it))));
     for catch in catches.iter().filter(|_| !json) {
         say_verdict(catch).inspect(|it| say_component_run(catch.model, Some(catch.mutant), it));
     }
@@ -166,17 +167,17 @@ fn say_verdict(catch: &Catch) -> Option<&Trace> {
     trace
 }
 
-fn print(variant: &Variant, catch @ Catch { property, .. }: &Catch) {
+fn print(variant: &Variant, catch @ Catch { property, .. }: &Catch, verbose: bool) {
     let Some(trace) = say_verdict(catch) else { return };
     let path = variant.shortened(&trace.path, property);
     match variant.picture(&path, None) {
-        Ok(picture) => draw::say_steps(&picture),
+        Ok(picture) => story::say(&picture, property, verbose),
         Err(error) => say!("  {error}"),
     }
     if *property == Claim::CanFinish.name() {
-        say!("       and from here no run finishes");
+        say!("  From here no run finishes.");
     } else if variant.entry().steps == Steps::Fair && !path.contains(AGAIN) {
-        say!("       and nothing happens any more");
+        say!("  From here nothing happens any more.");
     }
     say_how_to_open(variant, &path);
 }

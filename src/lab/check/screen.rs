@@ -2,6 +2,7 @@
 
 use super::limits::Limits;
 use super::lines::{self, Colours, Numbered};
+use crate::lab::waiting::{FIRST, LATER};
 use chainring_proofs::checker::run::Watcher;
 use chainring_proofs::record::Record;
 use std::io::IsTerminal;
@@ -69,5 +70,5 @@ impl Screen {
 
 /// Returns whether a progress line is due, for output that is not a terminal.
 fn is_due(elapsed: Duration) -> bool {
-    elapsed.as_secs().is_multiple_of(10)
+    elapsed.as_secs() == FIRST.as_secs() || elapsed.as_secs().is_multiple_of(LATER.as_secs())
 }

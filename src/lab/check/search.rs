@@ -7,13 +7,28 @@ use super::{CheckArgs, Engine, limits, meaning, mutants, refinement};
 use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::lab::table::count;
-use crate::lab::{draw, variant};
+use crate::lab::{story, variant, waiting};
 use chainring_proofs::catalogue::{Entry, custom};
 use chainring_proofs::checker::run::{Options, Report, grouped};
 use chainring_proofs::components::System;
 use chainring_proofs::record;
 use chainring_proofs::runs::Variant;
 use std::process::ExitCode;
+
+/// Says what a check is about to search.
+pub fn introduction(entries: &[Entry], components: &[System]) -> String {
+    match (entries, components) {
+        ([Entry { name, about, .. }], []) => format!("Searching every state of {name} ({about})."),
+        ([], [System { name, configuration, .. }]) => {
+            format!("Searching every state of {name} ({configuration}).")
+        }
+        _ => format!(
+            "Searching every state of {}. Each is a small system that runs a node's own code, and \
+             `--list -v` describes them.",
+            count(entries.len() + components.len(), "model")
+        ),
+    }
+}
 
 /// Explores these models, one after the other.
 pub fn check_models(
@@ -36,7 +51,10 @@ pub fn check_models(
         let options = Options { progress, ..Options::default() };
         let entry = entries.get(index);
         let report = match (entry, args.engine) {
-            (None, _) => Ok(components[index - entries.len()].search()),
+            (None, _) => {
+                screen.clear();
+                Ok(waiting::during(name, || components[index - entries.len()].search()))
+            }
             (Some(entry), Some(Engine::Stateright)) => entry.run_in_stateright(&options),
             (Some(entry), Some(Engine::Chainring) | None) => Ok(entry.run(None, &options)),
         };
@@ -64,7 +82,9 @@ pub fn check_models(
         if let of_actors @ [_, _, ..] = &reports[..entries.len().min(reports.len())] {
             say!("\n{}", lines::matrix(of_actors));
         }
-        refinement::say_total();
+        if args.verbose {
+            refinement::say_total();
+        }
         if is_whole || failed > 0 {
             summarize(&reports, entries, failed);
         } else {
@@ -110,7 +130,7 @@ fn print(entry: Option<&Entry>, report: &Report, verbose: bool, width: usize, co
         say!("\n{}", meaning::of_properties(report));
     }
     for verdict in report.properties.iter().filter(|verdict| !verdict.stands) {
-        print_trace(entry, report, verdict.property);
+        print_trace(entry, report, verdict.property, verbose);
     }
     say!();
 }
@@ -141,7 +161,7 @@ fn summarize(reports: &[Report], entries: &[Entry], failed: usize) {
 }
 
 /// The counterexample of a property, in the steps of actors.
-fn print_trace(entry: Option<&Entry>, report: &Report, property: &str) {
+fn print_trace(entry: Option<&Entry>, report: &Report, property: &str, verbose: bool) {
     let Some(trace) = report.verdict(property).and_then(|verdict| verdict.trace.as_ref()) else {
         return;
     };
@@ -149,7 +169,7 @@ fn print_trace(entry: Option<&Entry>, report: &Report, property: &str) {
     let Some(entry) = entry else { return mutants::say_component_run(&report.name, None, trace) };
     let variant = Variant::new(entry.clone(), None);
     match variant.picture(&trace.path, None) {
-        Ok(picture) => draw::say_steps(&picture),
+        Ok(picture) => story::say(&picture, property, verbose),
         Err(error) => say!("  {error}"),
     }
     variant::say_how_to_open(&variant, &trace.path);

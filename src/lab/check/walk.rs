@@ -6,6 +6,7 @@ use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::lab::long_search;
 use crate::lab::variant::{self, say_how_to_open};
+use crate::lab::waiting::FIRST;
 use chainring::status::me;
 use chainring_proofs::catalogue::{self, custom};
 use chainring_proofs::checker::run::grouped;
@@ -92,7 +93,12 @@ pub fn walk(all @ CheckArgs { walk: args, json, .. }: &CheckArgs) -> Result<Exit
     let is_terminal = std::io::stderr().is_terminal() && !json;
     let report = walk.run(&|report| match is_terminal {
         true => show!("\r\x1b[K{}", figures(report)),
-        false if (report.seconds as u64).is_multiple_of(60) => show!("{}\n", figures(report)),
+        false
+            if report.seconds as u64 == FIRST.as_secs()
+                || (report.seconds as u64).is_multiple_of(60) =>
+        {
+            show!("{}\n", figures(report))
+        }
         false => {}
     });
     if is_terminal {
@@ -106,7 +112,7 @@ pub fn walk(all @ CheckArgs { walk: args, json, .. }: &CheckArgs) -> Result<Exit
         }
         None => say!("{}: no property was violated", figures(&report)),
     }
-    if !json && report.failure.is_none() {
+    if all.verbose && !json && report.failure.is_none() {
         super::refinement::say_total();
     }
     let evidence = Evidence::of(report.steps, report.failure.is_some());

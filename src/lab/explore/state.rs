@@ -2,7 +2,7 @@
 //! what can happen next.
 
 use super::address::{self, INDEX, Model, slug};
-use super::{choices, taken};
+use super::{choices, taken, tour};
 use crate::lab::overview;
 use crate::lab::page::{LEGEND, Page, escaped};
 use chainring_proofs::catalogue::{Effort, Steps};
@@ -78,8 +78,9 @@ pub fn page(variant: &Variant, path: &str) -> Result<String, String> {
     let mut page = Page::wide(&variant.title());
     let explorer = Model::from(variant.clone()).stateright(Some(path));
     page.raw(&format!(
-        "{STYLE}<nav><a href=\"{INDEX}\">All models</a> <a href=\"{}\">This state in \
+        "{STYLE}<nav>{} <a href=\"{INDEX}\">All models</a> <a href=\"{}\">This state in \
          stateright's Explorer</a></nav><p>{} <small>({})</small></p>",
+        tour::link(entry),
         escaped(&explorer),
         escaped(entry.about),
         escaped(&entry.configuration())

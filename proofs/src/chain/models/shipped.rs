@@ -1,16 +1,12 @@
 //! Chain models with production settings. Enabling all features with three coordinators gives too
 //! many states for an exhaustive search, so only random walks cover that combination.
 
-use crate::chain::{Client, CrashTargets, Reached, Setup};
+use crate::chain::Reached::*;
+use crate::chain::{Client, CrashTargets, Setup};
 use crate::checker::entry::Entry;
 use chainring_model::kv::Op;
 
 pub(super) fn models() -> Vec<Entry<Setup>> {
-    use Reached::*;
-    let three = || {
-        let setup = Setup::new(3, [Client::new([Op::Put("a".into()), Op::Get])]);
-        setup.reached([ReadFound, HeadLost, MiddleLost, TailLost])
-    };
     vec![
         Entry::new(
             "chain-default",
@@ -25,17 +21,39 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
         Entry::new(
             "chain-failover",
             "three replicas, a write and a read: any replica crashes, and any is removed",
-            three().like_a_node().views(1, 1).crashes(1, CrashTargets::Replicas),
+            failover(),
         ),
         Entry::new(
             "chain-new-head",
             "three replicas, a write and a read: the head crashes, and its successor takes over",
-            Setup::new(3, [Client::new([Op::Put("a".into()), Op::Get]).near(0)])
-                .like_a_node()
-                .views(1, 1)
-                .suspects([0])
-                .crashes(1, CrashTargets::Replica(0))
-                .reached([ReadFound, HeadLost, RemovedUnaware, RecoveredAndServed]),
+            new_head(),
         ),
     ]
+}
+
+fn three() -> Setup {
+    let setup = Setup::new(3, [Client::new([Op::Put("a".into()), Op::Get])]);
+    setup.reached([ReadFound, HeadLost, MiddleLost, TailLost])
+}
+
+fn failover() -> Setup {
+    three().like_a_node().views(1, 1).crashes(1, CrashTargets::Replicas)
+}
+
+fn new_head() -> Setup {
+    Setup::new(3, [Client::new([Op::Put("a".into()), Op::Get]).near(0)])
+        .like_a_node()
+        .views(1, 1)
+        .suspects([0])
+        .crashes(1, CrashTargets::Replica(0))
+        .reached([ReadFound, HeadLost, RemovedUnaware, RecoveredAndServed])
+}
+
+/// Returns whether this is one of the two models that must reach a failover. The released `Setup`
+/// and `Reached` have no room for that goal, and a user's setup must get no goal that it lacks.
+pub(in crate::chain) fn shows_failover(setup: &Setup) -> bool {
+    let is_same = |other: Setup| format!("{:?}", other.in_batches()) == format!("{setup:?}");
+    setup.crashes > 0
+        && setup.reached.contains(&HeadLost)
+        && (is_same(failover()) || is_same(new_head()))
 }

@@ -149,8 +149,10 @@ impl Model for Chainring {
     }
 
     fn format_step(&self, last: &State, Action(_, place): Action) -> Option<String> {
-        let changes = last.0.position.after(place)?.snapshot().changes(&last.0.position.snapshot());
-        Some(format!("What this step has changed:\n{changes}"))
+        let position = &last.0.position;
+        let changes = position.after(place)?.snapshot().changes(&position.snapshot());
+        let step = position.action(place);
+        Some(format!("What this step has changed:\n{changes}\n\nThe step in full:\n{step}"))
     }
 
     /// Draws the sequence diagram, with the properties that the last state violates.
@@ -201,6 +203,6 @@ impl Debug for State {
 
 impl Debug for Action {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.0.position.action(self.1))
+        f.write_str(&super::short_step(&self.0.0.position.action(self.1)))
     }
 }

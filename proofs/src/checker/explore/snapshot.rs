@@ -2,6 +2,7 @@
 //!
 //! Fields are parsed from a state's `Debug` output, so actors need no extra trait.
 
+use super::short_step;
 use crate::picture::{kind, named};
 use std::fmt::{self, Display, Formatter};
 
@@ -80,7 +81,7 @@ impl Snapshot {
             }
         }
         let sent = self.messages.iter().filter(|message| !before.messages.contains(message));
-        lines.extend(sent.map(|message| format!("sent {message}")));
+        lines.extend(sent.map(|message| format!("sent {}", short_step(message))));
         lines.join("\n")
     }
 }
@@ -94,7 +95,7 @@ impl Display for Snapshot {
             }
         }
         writeln!(f, "messages in flight")?;
-        self.messages.iter().try_for_each(|message| writeln!(f, "    {message}"))?;
+        self.messages.iter().try_for_each(|message| writeln!(f, "    {}", short_step(message)))?;
         let mut rest = self.rest.iter();
         let tidy = |value| abbreviated(&named(value, &self.names));
         rest.try_for_each(|(name, value)| writeln!(f, "{name}: {}", tidy(value)))
