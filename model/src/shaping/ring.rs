@@ -218,7 +218,9 @@ impl<S> Shaping<ActorState<S>, Message, Timer> for RingShaper {
                     let replicas = state.view.replicas(at);
                     let link = network.to_majority(id, replicas.iter().copied());
                     let missing = replicas.difference(promised).copied();
-                    let missing = missing.filter(|id| !state.late.contains(id));
+                    // A replica ignores the keys of a range until it has fetched that.
+                    let missing = missing
+                        .filter(|id| !state.late.contains(id) && !state.view.must_fetch(at, *id));
                     return self.patience.until(
                         ballot,
                         set.start,

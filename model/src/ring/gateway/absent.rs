@@ -50,7 +50,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 
     /// Marks the replicas that `first` awaits as late, and goes on with it and with the attempts
     /// that wait for no others. A step proposes for a key at most once, so a second attempt on a
-    /// key waits for its own timer.
+    /// key waits for its own timer. So does one with scripts, whose times would otherwise add up to
+    /// more than a step may take.
     pub(super) fn stop_awaiting(
         &self,
         first: OpId,
@@ -62,7 +63,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             out.set_timer(Timer::Forget, LATE_FOR..LATE_FOR);
         }
         state.late.extend(replicas);
-        let lanes = state.lanes.iter();
+        let lanes = state.lanes.iter().filter(|(_, slot)| !slot.pending.iter().any(has_scripts));
         let ids = lanes.map(|(lane, slot)| OpId { lane: *lane, seq: slot.seq, ..first });
         let mut keys = BTreeSet::new();
         let ready: Vec<_> = std::iter::once(first)
@@ -76,6 +77,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         self.pack_accepts(state, singles, out, |_, msg| Some(msg));
     }
+}
+
+fn has_scripts(pending: &Pending) -> bool {
+    pending.op.proposals().0.batch().is_some_and(|batch| !batch.shared.is_empty())
 }
 
 impl<S> ProposerState<S> {

@@ -130,6 +130,20 @@ fn an_absent_key_waits_longer_for_a_replica_that_is_neither_late_nor_slow() {
 }
 
 #[test]
+fn an_absent_key_waits_no_longer_for_a_replica_that_fetches_its_range() {
+    let ring = |members: &[usize]| Ring::of(members.iter().copied().map(Id::from));
+    let joint = View::joint(1, ring(&[0, 1, 2]), ring(&[0, 1, 3]));
+    let mut gateway = fixtures::gateway(7, joint, |it| it);
+    gateway.hears(5, invoke(Op::Delete));
+    let promise = fixtures::promise(0, None, None).into_promise(Content::default);
+    gateway.hears(0, Message::Promise(promise.clone()));
+    for (replica, until) in [(1, Some(200)), (2, None)] {
+        gateway.hears(replica, Message::Promise(promise.clone()));
+        assert_eq!(RingShaper::default().until(&gateway.state, Timer::Resend(0), 1), until);
+    }
+}
+
+#[test]
 fn a_page_is_not_fetched_again_while_it_is_on_its_way() {
     let (mut this, span) = (RingShaper::default(), |upto| Span { from: 0, upto });
     for (epoch, upto) in [(1, 8), (2, 8), (2, 9)] {

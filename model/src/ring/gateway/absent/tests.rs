@@ -1,5 +1,5 @@
 use super::*;
-use crate::kv::Op;
+use crate::kv::{Batch, Op};
 use crate::ring::gateway::groups::tests::*;
 use crate::ring::msg::{Invoke, Promise};
 use crate::ring::wire::GROUPS;
@@ -56,6 +56,22 @@ fn one_timeout_ends_all_waits_for_a_replica_and_their_proposals_share_a_message(
     let sent = gateway.fires(Timer::Resend(1));
     assert!(sent.iter().map(|(_, msg)| msg.proposals().len()).eq([2, 2, 2]), "{sent:?}");
     assert_eq!(late(&gateway), [2]);
+}
+
+#[test]
+fn a_batch_with_a_script_waits_for_its_own_timer() {
+    for (scripts, proposals) in [(Vec::new(), 2), (vec!["return 1".into()], 1)] {
+        let mut gateway = creating();
+        for (replica, key) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
+            proposed(&mut gateway, replica, absent(key, 0));
+        }
+        let ActorState::Gateway(state) = &mut gateway.state else { panic!("it has a store") };
+        let pending = state.pending_mut(&id(1)).expect("it is in flight");
+        pending.op = Op::of_batch(Batch::writing(vec!["run".into()], scripts));
+        let sent = gateway.fires(Timer::Resend(0));
+        let to_first = sent.iter().filter(|(dst, _)| *dst == 0);
+        assert_eq!(to_first.flat_map(|(_, msg)| msg.proposals()).count(), proposals);
+    }
 }
 
 #[test]
