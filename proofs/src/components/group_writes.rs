@@ -9,9 +9,11 @@ use crate::ring::invariants::{self, ON_DISK};
 use crate::ring::world::DEFAULT_RECENT;
 use crate::ring::world::access::{Access, StateOf, finished};
 use crate::ring::{Client, Mortal, Planted, Setup};
+use chainring_model::internal::{Limits, promised_by_quorum};
 use chainring_model::kv::Op;
 use chainring_model::ring::MemoryRule;
-use chainring_model::ring::{ActorState, Ballot, Message, Timer};
+use chainring_model::ring::{ActorState, Ballot, Memory, Message, Timer};
+use chainring_model::store::Store;
 use stateright::Property;
 use stateright::actor::{ActorModelAction, Envelope};
 
@@ -22,6 +24,7 @@ const COUNT: Op = Op::Increment(1);
 pub(super) fn systems() -> Vec<System> {
     let mut all = Vec::from(of_memory());
     all.extend(of_levels_and_limits());
+    all.extend(of_rare_inputs());
     all
 }
 
@@ -113,6 +116,43 @@ fn of_levels_and_limits() -> [System; 3] {
              large for a group, and 2 keys cross each other limit; 1 attempt; no resend",
             2_136,
             limits,
+            &[],
+        ),
+    ]
+}
+
+fn of_rare_inputs() -> [System; 4] {
+    [
+        System::new(
+            "group-large",
+            "3 nodes, of which the gateway's has an older value that fits a group, and the others \
+             a newer one that does not; 1 write; 2 attempts; no resend",
+            395,
+            large,
+            &[],
+        ),
+        System::new(
+            "group-absent",
+            "3 nodes; 1 group of a new key, whose wait for all promises may end, and of a key whose \
+             large value only the other nodes have; 1 attempt; no resend",
+            56_377,
+            absent,
+            &[],
+        ),
+        System::new(
+            "group-unsynced",
+            "1 node with a slow disk, which crashes once and tracks 1 unsynced key; 1 group of 2 \
+             keys, and a rival on each; 1 attempt; no resend",
+            1_686,
+            unsynced,
+            &[],
+        ),
+        System::new(
+            "group-fence",
+            "1 node, which crashes twice, and is told that it stops; 3 writes of 1 key, one after \
+             the other; no resend",
+            2_507,
+            fence,
             &[],
         ),
     ]
@@ -233,5 +273,57 @@ fn limits(without: Option<MemoryRule>) -> Model {
     });
     without_resends(searched(&setup, Variant { limits: SMALL, ..lacking(without) }))
         .property(is_too_large)
+        .property(restarts_with_fence())
+}
+
+fn large(without: Option<MemoryRule>) -> Model {
+    let setup = Setup::new([Client::new(0, [COUNT])]).attempts(2);
+    let setup = setup.planted([0], Planted::value(0, "1")).planted([1, 2], Planted::value(1, "22"));
+    without_resends(searched(&setup, Variant { limits: SMALL, ..lacking(without) }))
+}
+
+fn absent(without: Option<MemoryRule>) -> Model {
+    let ops = ["x", "y"].map(|key| (key.into(), COUNT)).into();
+    let setup = Setup::new([Client { ops, ..Client::new(0, []) }]).attempts(1);
+    // Only a setup with every feature awaits promises. The scope leaves the others idle.
+    let setup = setup.planted([1, 2], Planted::value(0, "22")).shipped([]);
+    let limits = Limits { grouped_bytes: 1, ..Limits::default() };
+    let has_late = Property::sometimes("a replica is late", |_, state: &Searched| {
+        let mut states = state.system.states();
+        states.any(|it| matches!(it, ActorState::Gateway(it) if !it.late.is_empty()))
+    });
+    let model = searched(&setup, Variant { limits, ..lacking(without) }).property(has_late);
+    model.scope(|system, action| match action {
+        ActorModelAction::Timeout(id, timer) => match system.states().nth(usize::from(*id)) {
+            Some(ActorState::Gateway(gateway)) => promised_by_quorum(gateway, *timer).is_some(),
+            _ => false,
+        },
+        _ => true,
+    })
+}
+
+fn unsynced(without: Option<MemoryRule>) -> Model {
+    let on_both = |gateway| {
+        let ops = ["x", "y"].map(|key| (key.into(), COUNT)).into();
+        Client { ops, ..Client::new(gateway, []) }
+    };
+    let setup = Setup { nodes: 1, ring: vec![0], ..Setup::new([0, 1].map(on_both)) };
+    let setup = setup.attempts(1).crashes(1, Mortal::Nodes).syncs();
+    let limits = Limits { unsynced_registers: 1, ..Limits::default() };
+    without_resends(searched(&setup, Variant { limits, ..lacking(without) }))
+        .property(shares_a_proposal())
+}
+
+fn fence(without: Option<MemoryRule>) -> Model {
+    let setup =
+        Setup { nodes: 1, ring: vec![0], ..Setup::new([Client::new(0, [COUNT, COUNT, COUNT])]) };
+    let setup = setup.crashes(2, Mortal::Nodes);
+    let told = Envelope { src: 1.into(), dst: 0.into(), msg: Message::Stopping };
+    let is_kept = Property::always("a node keeps its fence", |_, state: &Searched| {
+        let Some(ActorState::Node(node)) = state.system.states().next() else { return true };
+        Memory::ceiling_in(|key| node.store.get(key)).unwrap_or_default() >= node.memory.fence()
+    });
+    without_resends(searched(&setup, lacking(without)).in_flight([told]))
+        .property(is_kept)
         .property(restarts_with_fence())
 }

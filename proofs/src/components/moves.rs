@@ -15,7 +15,7 @@ mod world;
 
 use super::System;
 use super::spec_steps::{self, Refines, Taken};
-use cases::{COLLECTIONS, EXPIRING, KEYS, SPLITS, STRING, SWEPT};
+use cases::{COLLECTIONS, COUNTERS, EXPIRING, KEYS, SPLITS, STRING, SWEPT, TWO_MOVES};
 use chain::Run;
 use chainring_commands::internal::MoveLimits;
 use chainring_commands::move_state::Outcome::{self, Cancelled, Moved};
@@ -28,6 +28,7 @@ use world::{Action, World};
 const ONE_OWNER: &str = "at most one chain serves a key";
 const LAST_WRITE: &str = "a moved key has its last write";
 const COUNTS: &str = "the chains count each key once";
+const REFUSALS: &str = "a command on a moving key is sent again, and does not fail";
 const WATCH: &str = "a watch sees each write, in any chain";
 const REASON: &str = "a move ends as its mode and its faults demand";
 const ENDS: &str = "movers end the move, and leave nothing of it";
@@ -107,9 +108,9 @@ fn of_values() -> Vec<System> {
     vec![
         system(
             "move-keys",
-            "2 chains, up to 4 strings in 2 databases or with long names, and 1 move; 1 run of \
+            "2 chains, up to 6 strings in 2 databases or with long names, and 1 move; 1 run of \
              commands; pages, notes and slices of one item or of all",
-            9_663,
+            10_353,
             Setup { cases: &KEYS, ..limited },
             &[],
         ),
@@ -117,7 +118,7 @@ fn of_values() -> Vec<System> {
             "move-collections",
             "the same with lists, a long string, a stream, a hash of level 1, or functions and 2 \
              moves; up to 2 runs",
-            30_972,
+            38_156,
             Setup { cases: &COLLECTIONS, ..limited },
             &[],
         ),
@@ -125,7 +126,7 @@ fn of_values() -> Vec<System> {
             "move-sweeps",
             "2 chains, 1 collection and 1 move; 1 write; keys and fields expire, both chains \
              sweep, and their clocks may differ",
-            18_704,
+            18_492,
             Setup {
                 cases: &SWEPT,
                 limits: &[MoveLimits::NODE, SMALL_PAGES],
@@ -139,7 +140,7 @@ fn of_values() -> Vec<System> {
             "move-splits",
             "2 chains, 2 keys and 1 move, check or forced move; 1 command, transaction or script \
              that may need both keys",
-            4_980,
+            7_944,
             Setup {
                 cases: &SPLITS,
                 events: &[Event::Tick],
@@ -173,16 +174,29 @@ fn of_surroundings() -> Vec<System> {
         ),
         system(
             "move-recovery",
-            "2 chains, 1 key and 1 move; 2 writes; 1 chain goes back to earlier rows before it has \
-             handed the key over or taken it",
-            8_597,
+            "2 chains, 2 keys and 1 move; 1 chain goes back to earlier rows, either before the seal \
+             and with 2 writes, or at any time without writes",
+            26_498,
             Setup {
-                cases: &[TWO_WRITES],
+                cases: &[COUNTERS, Case { sends: 0, ..COUNTERS }],
                 events: &[Event::Copy(0), Event::Copy(1)],
                 outcomes: &[Moved, Outcome::Refused],
                 ..Setup::SMALLEST
             },
             &[("a recovered source writes the same notes", Rule::NotesDiffer, LAST_WRITE)],
+        ),
+        system(
+            "move-late",
+            "2 chains, up to 2 keys and 2 moves; 1 cancellation; 1 mover is replaced, and goes on \
+             or repeats its step",
+            14_151,
+            Setup {
+                cases: &TWO_MOVES,
+                events: &[Event::Cancel, Event::Replace],
+                outcomes: &[Moved, Cancelled],
+                ..Setup::SMALLEST
+            },
+            &[],
         ),
         system(
             "move-three",
@@ -250,15 +264,21 @@ impl Model for Moves {
             Action::AskInVain(mover) => format!("no other chain answers mover {mover}"),
             Action::Deliver(mover, sent) => format!("{} of mover {mover} arrives", sent.name()),
             Action::DeliverLate(sent) => format!("a late {} arrives", sent.name()),
+            Action::ContinueLate(sent) => {
+                format!("the replaced mover goes on after {}", sent.name())
+            }
         }
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
         type Claim = Property<Moves>;
         let mut all = vec![
-            Claim::always(ONE_OWNER, |it, world| world.owners(&it.setup).all(|count| count <= 1)),
+            Claim::always(ONE_OWNER, |it, world| {
+                world.has_undone_seal || world.owners(&it.setup).all(|count| count <= 1)
+            }),
             Claim::always(LAST_WRITE, |it, world| world.answers_like_plain(&it.setup)),
             Claim::always(COUNTS, |it, world| world.counts_like_plain(&it.setup)),
+            Claim::always(REFUSALS, |it, world| world.refuses_rightly(&it.setup)),
             Claim::always(REASON, |it, world| world.has_reasons(&it.setup)),
             Claim::always(ENDS, Moves::is_ended_by_movers),
             Claim::sometimes("a key has no owner", |it, world| {

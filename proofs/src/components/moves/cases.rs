@@ -10,11 +10,35 @@ const READS_OF_K: &[&str] = &["DUMP k; PEXPIRETIME k"];
 
 const READS_OF_TWO: &[&str] = &["DUMP k; PEXPIRETIME k", "DUMP k2; PEXPIRETIME k2"];
 
+const LIBRARY: &str =
+    "FUNCTION LOAD '#!lua name=l\nredis.register_function(\"f\", function() end)'";
+
 /// One short string.
 pub(super) const STRING: Case = Case {
     first: &["SET k 1"],
     reads: &["GET k"],
     runs: &[Commands("DEL k"), Commands("SET k 1"), Commands("SET k 2")],
+    ..Case::EMPTY
+};
+
+/// Two moves of one source, and a move there and back, for the late steps of the first.
+pub(super) const TWO_MOVES: [Case; 2] = [
+    Case {
+        first: &["SET k 1; SET j 2"],
+        reads: &["GET k", "GET j"],
+        moves: &[Move::OF_K, Move { prefix: "j", ..Move::OF_K }],
+        sends: 0,
+        ..Case::EMPTY
+    },
+    Case { moves: &[Move::OF_K; 2], sends: 0, ..STRING },
+];
+
+/// Two counters.
+pub(super) const COUNTERS: Case = Case {
+    first: &["SET k 1; SET k2 1"],
+    reads: &["GET k", "GET k2"],
+    runs: &[Commands("INCR k"), Commands("INCR k2")],
+    sends: 2,
     ..Case::EMPTY
 };
 
@@ -27,7 +51,7 @@ pub(super) const EXPIRING: Case = Case {
 };
 
 /// Several keys in two databases, of which some stay.
-pub(super) const KEYS: [Case; 3] = [
+pub(super) const KEYS: [Case; 4] = [
     Case {
         first: &["SET k 1; SET k2 2 PXAT 50; SET stays 3; @1 SET k 4"],
         reads: &[
@@ -59,22 +83,31 @@ pub(super) const KEYS: [Case; 3] = [
         splitting: &[Commands("SWAPDB 0 1"), Commands("COPY k k2 DB 1 REPLACE")],
         ..Case::EMPTY
     },
-    // Names that differ only after 384 bytes have no order.
+    // Only the slot of `k` moves.
     Case {
-        first: &["SET k*400a 1; SET k*400b 2 PXAT 50; SET k*600c 3"],
-        reads: &["GET k*400a", "GET k*400b", "GET k*600c", "GET k*400d"],
+        first: &["SET k 1; SET k2 2"],
+        reads: &["GET k", "GET k2"],
+        moves: &[Move { prefix: "", slots: (7629, 7629), ..Move::OF_K }],
+        runs: &[Commands("DEL k"), Commands("DEL k2")],
+        ..Case::EMPTY
+    },
+    // A name of more than 510 bytes is in another table. Names that differ only after 384 bytes
+    // have no order.
+    Case {
+        first: &["SET k*400a 1; SET k*400b 2 PXAT 50; SET k*510c 3"],
+        reads: &["GET k*400a", "GET k*400b", "GET k*510c", "GET k*509d"],
         runs: &[
             Commands("SET k*400a 4"),
             Commands("SET k*400b 5"),
-            Commands("SET k*600c 6"),
-            Commands("SET k*400d 7"),
+            Commands("SET k*510c 6"),
+            Commands("SET k*509d 7"),
         ],
         ..Case::EMPTY
     },
 ];
 
 /// Values of several rows.
-pub(super) const COLLECTIONS: [Case; 6] = [
+pub(super) const COLLECTIONS: [Case; 7] = [
     Case {
         first: &["RPUSH k a*1000 b*1000 c*1000; RPUSH k2 d*1000 e*1000"],
         reads: READS_OF_TWO,
@@ -93,6 +126,14 @@ pub(super) const COLLECTIONS: [Case; 6] = [
         first: &["RPUSH k a*1000 b*1000"],
         reads: READS_OF_K,
         runs: &[Commands("LSET k 1 c*1000"), Commands("DEL k"), Commands("RPUSH k d*1000 e*1000")],
+        sends: 2,
+        ..Case::EMPTY
+    },
+    // The shared rows come between two rows of one key.
+    Case {
+        first: &["RPUSH k a*1000 b*1000", LIBRARY],
+        reads: READS_OF_K,
+        runs: &[Commands("LSET k 0 c*1000"), Commands("FUNCTION FLUSH; LSET k 1 d*1000")],
         sends: 2,
         ..Case::EMPTY
     },
@@ -120,7 +161,7 @@ pub(super) const COLLECTIONS: [Case; 6] = [
         ..Case::EMPTY
     },
     Case {
-        first: &["FUNCTION LOAD '#!lua name=l\nredis.register_function(\"f\", function() end)'"],
+        first: &[LIBRARY],
         reads: &["GET k"],
         runs: &[
             Commands("FUNCTION DELETE l"),
@@ -183,6 +224,9 @@ const SPLIT: Case = Case {
     splitting: &[
         Commands("RENAME k stays"),
         Commands("SINTER k2 other"),
+        Commands("FLUSHDB"),
+        Commands("MULTI; DBSIZE"),
+        Commands("EVAL 'return redis.call(\"DBSIZE\")' 0"),
         Commands("MULTI; GET k; SET stays 5"),
         Commands("EVAL 'return redis.call(\"GET\", \"k\")' 0"),
         Commands("EVAL 'return redis.call(\"GET\", \"stays\")' 1 k"),
@@ -191,8 +235,21 @@ const SPLIT: Case = Case {
 };
 
 /// Commands that a move would split, and others like them, under each mode.
-pub(super) const SPLITS: [Case; 4] = [
+pub(super) const SPLITS: [Case; 5] = [
     SPLIT,
+    // A whole database moves, and a script without keys goes along.
+    Case {
+        first: &["SET k 1; @1 SET k 2"],
+        reads: &["GET k", "@1 GET k"],
+        moves: &[Move { db: Some(1), prefix: "", ..Move::OF_K }],
+        runs: &[
+            Commands("FLUSHDB"),
+            Commands("@1 FLUSHDB"),
+            Commands("@1 EVAL 'return redis.call(\"GET\", \"k\")' 0"),
+        ],
+        splitting: &[Commands("SWAPDB 0 1")],
+        ..Case::EMPTY
+    },
     Case { moves: &[Move { watch_ms: 100, ..Move::OF_K }], ..SPLIT },
     Case { moves: &[Move { watch_ms: 100, mode: Mode::Check, ..Move::OF_K }], ..SPLIT },
     Case { moves: &[Move { mode: Mode::Force, ..Move::OF_K }], ..SPLIT },

@@ -53,20 +53,35 @@ impl World {
             })
     }
 
+    /// Says whether a chain answers a read of [`KEY`] with an error exactly if the sender has its
+    /// map, and that names another chain. Any other refusal has to make the sender try again.
+    pub fn refuses_rightly(&self, setup: &Setup) -> bool {
+        let owner = self.map().place(0, KEY.as_bytes()) as usize;
+        self.chains.iter().enumerate().all(|(at, chain)| {
+            let answers = chain.ask(Run::Commands("EXISTS k"), self.conditions(setup, at));
+            let has_map = chain.status.ownership.map.number == self.map().number;
+            has_error(&answers) == (has_map && at != owner)
+        })
+    }
+
     /// Says whether the chains' counts of keys and deadlines add up to those of the plain store.
     /// Counts include due keys, and so are compared only before any key is due.
     pub fn counts_like_plain(&self, setup: &Setup) -> bool {
-        let active = self.map().active().iter().map(|at| *at as usize);
-        let ask = |at: usize| self.chains[at].ask(Run::Keyspace, self.conditions(setup, at));
-        let answers = Vec::from_iter(active.map(ask));
-        if self.happened.contains(&Event::Tick) || answers.iter().any(|it| is_refused(it)) {
+        if self.happened.contains(&Event::Tick) || self.has_undone_seal {
             return true;
         }
-        let plain = self.plain.ask(Run::Keyspace, self.conditions_of_plain(setup, 0));
+        let adds_up = |run| {
+            let active = self.map().active().iter().map(|at| *at as usize);
+            let ask = |at: usize| self.chains[at].ask(run, self.conditions(setup, at));
+            let answers = Vec::from_iter(active.map(ask));
+            let plain = self.plain.ask(run, self.conditions_of_plain(setup, 0));
+            let waits = |it: &Answered| Answers::new(it).any(|it| matches!(it, Answer::Moved(_)));
+            answers.iter().any(waits) || sum_of_counts(&answers) == sum_of_counts(&[plain])
+        };
         let reported: u64 = self.chains.iter().map(|it| it.status.keys).sum();
         // A sealed source does not know how many keys it has given up.
         let is_sealed = (0..setup.chains).any(|at| matches!(self.role(at), Role::Sealed(..)));
-        sum_of_counts(&answers) == sum_of_counts(&[plain])
+        [Run::Keyspace, Run::Commands("DBSIZE")].into_iter().all(adds_up)
             && (is_sealed || reported == self.plain.status.keys)
     }
 
@@ -142,7 +157,7 @@ impl World {
     /// Says whether the chains agree on the map, serve each key, and have nothing left of a move.
     fn is_settled(&self, setup: &Setup) -> bool {
         let is_clean = |Status { ownership, progress, orders, .. }: &Status| {
-            let is_idle = ownership.role == Role::Idle && ownership.map == *self.map();
+            let is_idle = ownership.role == Role::Idle && ownership.map == *self.known_map;
             (is_idle || ownership.role == Role::Closed)
                 && orders.open.is_none()
                 && progress.note_bytes == 0
@@ -162,17 +177,21 @@ impl World {
     }
 }
 
-/// Adds up the numbers of keys and of deadlines in answers to [`Run::Keyspace`], by database.
+/// Adds up the keys and the deadlines of each database in answers to [`Run::Keyspace`] or `DBSIZE`.
 fn sum_of_counts(answers: &[Answered]) -> [[u64; 2]; 2] {
     let mut sums = [[0; 2]; 2];
-    for answers in answers {
-        let text = String::from_utf8_lossy(answers);
-        for line in text.lines().filter(|line| line.starts_with("db")) {
+    for answer in answers.iter().flat_map(|it| Answers::new(it)) {
+        let Answer::Reply(reply) = answer else { continue };
+        for line in String::from_utf8_lossy(reply).lines() {
             let numbers =
                 line.split(|it: char| !it.is_ascii_digit()).filter_map(|it| it.parse().ok());
-            if let [db, keys, deadlines, ..] = numbers.collect::<Vec<u64>>()[..] {
-                sums[db as usize][0] += keys;
-                sums[db as usize][1] += deadlines;
+            match numbers.collect::<Vec<u64>>()[..] {
+                [keys] if line.starts_with(':') => sums[0][0] += keys,
+                [db, keys, deadlines, _] => {
+                    sums[db as usize][0] += keys;
+                    sums[db as usize][1] += deadlines;
+                }
+                _ => {}
             }
         }
     }

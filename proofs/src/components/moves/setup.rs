@@ -3,7 +3,7 @@
 use super::chain::Run;
 use chainring_commands::internal::MoveLimits;
 use chainring_commands::move_state::{Mode, Outcome};
-use chainring_commands::shard_map::Selection;
+use chainring_commands::shard_map::{SLOTS, Selection};
 use std::fmt::{self, Display, Formatter};
 
 /// A rule that a mutant lacks.
@@ -25,6 +25,7 @@ pub(super) enum Event {
     /// An operator cancels the move.
     Cancel,
     /// A chain gets a new head. The last step of its old mover may then arrive again and again.
+    /// Unless the model is refined, that mover may also go on.
     Replace,
     /// The clocks pass all deadlines below [`LATER`].
     Tick,
@@ -128,6 +129,7 @@ impl Case {
 pub(super) struct Move {
     pub db: Option<u8>,
     pub prefix: &'static str,
+    pub slots: (u16, u16),
     /// How many chains after the source the target is, in a circle.
     pub distance: u32,
     pub mode: Mode,
@@ -136,15 +138,22 @@ pub(super) struct Move {
 
 impl Move {
     /// The move of the keys that start with `k` to the next chain.
-    pub const OF_K: Move =
-        Move { db: None, prefix: "k", distance: 1, mode: Mode::Move, watch_ms: 0 };
+    pub const OF_K: Move = Move {
+        db: None,
+        prefix: "k",
+        slots: (0, SLOTS - 1),
+        distance: 1,
+        mode: Mode::Move,
+        watch_ms: 0,
+    };
 
     pub fn keys(&self) -> Selection {
-        Selection { db: self.db, prefix: self.prefix.into(), ..Selection::ALL }
+        Selection { db: self.db, prefix: self.prefix.into(), slots: self.slots }
     }
 }
 
-/// Limits with which a page has one row, while a note has many items.
+/// Limits with which a page has one row, while a note has many items. A source seals by the limits
+/// of a node here, so that several pages follow the seal.
 pub(super) const SMALL_PAGES: MoveLimits = MoveLimits { page_bytes: 1, ..MoveLimits::NODE };
 
 /// Limits with which each step takes one key, one note or one row, and the walk waits for them.

@@ -3,13 +3,14 @@
 
 use super::chain::{Answered, Chain, Conditions, Fault, Run, is_refused, report};
 use super::refinement::Spec;
-use super::setup::{Case, Event, LATER, Rule, Setup};
+use super::setup::{Case, Event, LATER, Rule, SMALL_PAGES, Setup};
 use crate::checker::intern::Interned;
 use crate::sorted::VecSet;
+use chainring_commands::internal::MoveLimits;
 use chainring_commands::move_state::step::{Report, Step};
 use chainring_commands::move_state::{Outcome, Plan, Role, Status};
 use chainring_commands::mover::{Request, Wish, first_step, next_step};
-use chainring_commands::shard_map::ShardMap;
+use chainring_commands::shard_map::{Base, ShardMap};
 
 /// The key of the models that have only one.
 pub(super) const KEY: &str = "k";
@@ -29,6 +30,8 @@ pub(super) enum Action {
     AskInVain(usize),
     Deliver(usize, Message),
     DeliverLate(Message),
+    /// The replaced mover gets the answer to its step, and sends the next.
+    ContinueLate(Message),
 }
 
 #[derive(Clone, Copy, Debug, Hash, PartialEq)]
@@ -72,11 +75,18 @@ pub(super) struct World {
     pub movers: Vec<Mover>,
     /// A step that may arrive at any time: that of a replaced mover, or a rival operator's order.
     late: Option<Message>,
+    /// The plan of the replaced mover, while that may go on.
+    late_plan: Option<Interned<Plan>>,
+    /// The map with the highest number that a chain has ever had. Nodes keep it.
+    pub known_map: Interned<ShardMap>,
     pub sends: u8,
     pub happened: VecSet<Event>,
     pub watch: Option<Watch>,
     copied: Option<Copied>,
     pub has_recovered: bool,
+    /// Whether a chain has gone back to before its part in a sealed move. Until the movers have
+    /// mended that, two chains may serve a key.
+    pub has_undone_seal: bool,
     /// Whether the source of the present move has executed a run that the move would split.
     pub has_split: bool,
     /// Whether a client has got another answer than the plain store has given.
@@ -103,11 +113,14 @@ impl World {
             plain: Chain::new(0),
             movers: vec![Mover::Idle; setup.chains],
             late: None,
+            late_plan: None,
+            known_map: Interned::new(ShardMap::new(Base::ONE)),
             sends: 0,
             happened: VecSet::new(),
             watch: None,
             copied: None,
             has_recovered: false,
+            has_undone_seal: false,
             has_split: false,
             has_wrong_answer: false,
             spec: None,
@@ -131,7 +144,7 @@ impl World {
         &setup.cases[self.case]
     }
 
-    pub fn limits(&self, setup: &Setup) -> chainring_commands::internal::MoveLimits {
+    pub fn limits(&self, setup: &Setup) -> MoveLimits {
         setup.limits[self.limits]
     }
 
@@ -139,6 +152,7 @@ impl World {
         let case = self.case(setup);
         let runs = case.runs.iter().chain(case.splitting).filter(|_| self.sends < case.sends);
         let mut all = Vec::from_iter(self.late.map(Action::DeliverLate));
+        all.extend(self.late_plan.and(self.late).map(Action::ContinueLate));
         all.push(Action::Order);
         all.extend(self.copied.map(|_| Action::Recover));
         let events = setup.events.iter().filter(|it| !self.happened.contains(it));
@@ -189,12 +203,13 @@ impl World {
                 self.happened.insert(event);
             }
             Action::Replace(at) => {
-                let Mover::Waits(sent, _) = self.movers[at] else { return None };
+                let Mover::Waits(sent, plan) = self.movers[at] else { return None };
                 self.movers[at] = Mover::Idle;
                 self.late = Some(sent);
+                self.late_plan = plan.filter(|_| !setup.is_refined);
                 self.happened.insert(Event::Replace);
             }
-            Action::Recover => self.recover()?,
+            Action::Recover => self.recover(setup)?,
             Action::AskOwn(at) => {
                 self.movers[at] = Mover::Asks(self.chains[at].status);
                 if !setup.asks_apart {
@@ -205,6 +220,14 @@ impl World {
             Action::AskInVain(at) => self.ask_others(at, false),
             Action::Deliver(at, _) => self.run_mover(setup, at, None)?,
             Action::DeliverLate(late) => _ = self.deliver(setup, None, late)?,
+            Action::ContinueLate(late) => {
+                let report = self.deliver(setup, None, late)?;
+                let next = next_step(self.late_plan.as_deref(), Step::clone(&late.step), report)?;
+                self.late = Some(Message::new(next, 0));
+            }
+        }
+        if self.map().number > self.known_map.number {
+            self.known_map = Interned::new(self.map().clone());
         }
         Some(())
     }
@@ -257,7 +280,11 @@ impl World {
             let before = self.chains[at];
             let conditions = self.conditions_of_clients(setup, at);
             answers = Some(self.chains[at].run(run, conditions)).filter(|it| !is_refused(it));
-            answers?;
+            if answers.is_none() {
+                // Before the first seal, chain 0 has all keys and must refuse nothing.
+                self.has_wrong_answer = at == 0 && self.known_map.number == 0;
+                return self.has_wrong_answer.then_some(());
+            }
             self.spec.iter_mut().for_each(|spec| spec.write(&before, &self.chains[at]));
             self.note_split(setup, &before, run);
         }
@@ -351,21 +378,25 @@ impl World {
         Some(())
     }
 
-    /// Takes a chain back to its copy, as a forced recovery does. The chain that owns the keys loses
-    /// its later writes, so the plain store loses them too. Any other recovery loses none, unless
-    /// the source has erased the keys. One owner is not promised once the source of a sealed move
-    /// has gone back.
-    fn recover(&mut self) -> Option<()> {
+    /// Takes a chain back to its copy, as a forced recovery does. A chain that owns the keys loses
+    /// its later writes, so the plain store loses them too. After a seal, only runs without writes
+    /// have a recovery, and a target has none once the source may have erased the keys.
+    fn recover(&mut self, setup: &Setup) -> Option<()> {
         let Copied { chain, plain } = self.copied.take()?;
         let at = chain.status.ownership.chain as usize;
         let newest = if at == 0 { self.map() } else { &self.chains[at].status.ownership.map };
-        (newest.number == 0).then_some(())?;
-        if at == 0 {
-            self.plain = plain;
-        }
+        self.has_undone_seal = newest.number > 0;
+        let has_copy = at == 0
+            || matches!(self.chains[0].status.ownership.role, Role::Sealed(..))
+                && self.movers[0] == Mover::Idle;
+        (!self.has_undone_seal || self.case(setup).sends == 0 && has_copy).then_some(())?;
         self.chains[at] = chain;
         self.movers[at] = Mover::Idle;
         self.has_recovered = true;
+        if at == 0 {
+            self.plain = plain;
+            self.known_map = Interned::new(self.map().clone());
+        }
         Some(())
     }
 
@@ -400,6 +431,9 @@ impl World {
         let Message { chain: at, step, through } = message;
         let before = self.chains[at];
         let mut conditions = self.conditions(setup, at);
+        if matches!(*step, Step::Seal(..)) && conditions.limits == SMALL_PAGES {
+            conditions.limits = MoveLimits::NODE;
+        }
         let step = break_step(setup.lacks, step, &before, &mut conditions.fault);
         let (to_run, to_step) = self.chains[at].run_after(run, Run::Step(step), conditions);
         if let Some(run) = run {
