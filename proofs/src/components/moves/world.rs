@@ -1,15 +1,19 @@
 //! The chains, their movers, an operator and the clients, beside one plain store that gets the same
 //! commands.
 
-use super::chain::{Answered, Chain, Conditions, Fault, Run, is_refused, report};
+mod clients;
+mod events;
+mod movers;
+
+use super::chain::{Answered, Chain, Conditions, Fault, Run};
 use super::refinement::Spec;
-use super::setup::{Case, Event, LATER, Rule, SMALL_PAGES, Setup};
+use super::setup::{Case, Event, LATER, Rule, Setup};
 use crate::checker::intern::Interned;
 use crate::sorted::VecSet;
 use chainring_commands::internal::MoveLimits;
-use chainring_commands::move_state::step::{Report, Step};
-use chainring_commands::move_state::{Outcome, Plan, Role, Status};
-use chainring_commands::mover::{Request, Wish, first_step, next_step};
+use chainring_commands::move_state::step::Step;
+use chainring_commands::move_state::{Plan, Role, Status};
+use chainring_commands::mover::{Request, next_step};
 use chainring_commands::shard_map::{Base, ShardMap};
 
 /// The key of the models that have only one.
@@ -270,210 +274,4 @@ impl World {
     pub fn conditions_of_plain(&self, setup: &Setup, at: usize) -> Conditions {
         Conditions { map: 0, seed: 0, ..self.conditions(setup, at) }
     }
-
-    fn send(&mut self, setup: &Setup, at: usize, run: Run) -> Option<()> {
-        let chains =
-            if is_for_each_chain(run) { self.map().active().to_vec() } else { vec![at as u32] };
-        (chains[0] as usize == at).then_some(())?;
-        let mut answers = None;
-        for at in chains.into_iter().map(|chain| chain as usize) {
-            let before = self.chains[at];
-            let conditions = self.conditions_of_clients(setup, at);
-            answers = Some(self.chains[at].run(run, conditions)).filter(|it| !is_refused(it));
-            if answers.is_none() {
-                // Before the first seal, chain 0 has all keys and must refuse nothing.
-                self.has_wrong_answer = at == 0 && self.known_map.number == 0;
-                return self.has_wrong_answer.then_some(());
-            }
-            self.spec.iter_mut().for_each(|spec| spec.write(&before, &self.chains[at]));
-            self.note_split(setup, &before, run);
-        }
-        self.compare(setup, at, run, answers?);
-        Some(())
-    }
-
-    fn note_split(&mut self, setup: &Setup, chain: &Chain, run: Run) {
-        let is_source = matches!(chain.status.ownership.role, Role::Sending(_));
-        self.has_split |= is_source && self.case(setup).splitting.contains(&run);
-    }
-
-    /// Gives the plain store a run that a chain has executed, and compares their answers.
-    fn compare(&mut self, setup: &Setup, at: usize, run: Run, answers: Answered) {
-        let conditions = self.conditions_of_plain(setup, at);
-        self.has_wrong_answer |= self.plain.run(run, conditions) != answers;
-        self.sends += 1;
-    }
-
-    fn sweep(&mut self, setup: &Setup, at: usize) {
-        let before = self.chains[at];
-        let mut conditions = self.conditions(setup, at);
-        if setup.lacks == Some(Rule::NotesSweeps) {
-            conditions.fault.lost = b"MN";
-        }
-        self.chains[at].run(Run::Sweep, conditions);
-        self.spec.iter_mut().for_each(|spec| spec.sweep(&before, &self.chains[at]));
-    }
-
-    /// Returns the order of the next move to the chain at this distance, if the chains allow it.
-    fn order(&self, setup: &Setup, distance: u32) -> Option<Message> {
-        let first = &self.chains[0].status;
-        let it = self.case(setup).moves.get(first.orders.last as usize)?;
-        let source = first.ownership.map.place(it.db.unwrap_or(0), it.prefix.as_bytes());
-        let target = (source + distance) % setup.chains as u32;
-        let wish = Wish { keys: it.keys(), source, target, mode: it.mode, watch_ms: it.watch_ms };
-        let all = Vec::from_iter(self.chains.iter().map(|it| Status::clone(&it.status)));
-        Some(Message::new((0, wish.order(&all).ok()?), 0))
-    }
-
-    fn happen(&mut self, setup: &Setup, event: Event) -> Option<()> {
-        let status = self.chains[0].status;
-        let plan = status.orders.open.as_ref();
-        match event {
-            Event::Cancel => {
-                let Plan { source, after, .. } = plan?;
-                let step = match self.chains[*source as usize].status.ownership.role {
-                    Role::Sealed(..) if setup.lacks == Some(Rule::SealIsFinal) => {
-                        Step::Reclaim(after.number)
-                    }
-                    _ => Step::Cancel(after.number, Outcome::Cancelled),
-                };
-                self.deliver(setup, None, Message::new((*source, step), 0))?;
-            }
-            // With only one tick, a source that began later would watch its commands for ever.
-            Event::Tick if self.case(setup).moves[0].watch_ms > 0 => _ = status.ownership.plan()?,
-            // A step stores the source's time, which the plain store would not learn.
-            Event::Tick => (self.case(setup).skew == 0).then_some(())?,
-            Event::Fill | Event::Replace => {}
-            Event::Watch => self.watch(setup)?,
-            Event::Import(at) => {
-                // A chain imports by a key that it owns.
-                let begin = ["IMPORT BEGIN stays '' 1 SHARED", "IMPORT BEGIN i '' 1 SHARED"];
-                let begin = Run::Commands(begin[at]);
-                let conditions = self.conditions(setup, at);
-                self.chains[at].run(begin, conditions);
-                self.chains[at].status.is_importing.then_some(())?;
-            }
-            Event::Close => {
-                let last = setup.chains as u32 - 1;
-                self.deliver(setup, None, Message::new((last, Step::Close), 0))?;
-            }
-            Event::Copy(at) => {
-                // A chain 0 that has lost the order would need the operator to repeat it.
-                plan.filter(|_| !self.has_recovered && self.copied.is_none())?;
-                self.copied = Some(Copied { chain: self.chains[at], plain: self.plain });
-            }
-        }
-        Some(())
-    }
-
-    fn watch(&mut self, setup: &Setup) -> Option<()> {
-        let at = self.map().place(0, KEY.as_bytes()) as usize;
-        let before = self.chains[at];
-        let conditions = self.conditions(setup, at);
-        let of_chain = self.chains[at].run(Run::Watch(KEY), conditions);
-        (!is_refused(&of_chain)).then_some(())?;
-        let of_plain = self.plain.run(Run::Watch(KEY), Conditions { map: 0, ..conditions });
-        self.watch = Some(Watch { of_chain, of_plain });
-        self.spec.iter_mut().for_each(|spec| spec.watch(&before, &self.chains[at]));
-        Some(())
-    }
-
-    /// Takes a chain back to its copy, as a forced recovery does. A chain that owns the keys loses
-    /// its later writes, so the plain store loses them too. After a seal, only runs without writes
-    /// have a recovery, and a target has none once the source may have erased the keys.
-    fn recover(&mut self, setup: &Setup) -> Option<()> {
-        let Copied { chain, plain } = self.copied.take()?;
-        let at = chain.status.ownership.chain as usize;
-        let newest = if at == 0 { self.map() } else { &self.chains[at].status.ownership.map };
-        self.has_undone_seal = newest.number > 0;
-        let has_copy = at == 0
-            || matches!(self.chains[0].status.ownership.role, Role::Sealed(..))
-                && self.movers[0] == Mover::Idle;
-        (!self.has_undone_seal || self.case(setup).sends == 0 && has_copy).then_some(())?;
-        self.chains[at] = chain;
-        self.movers[at] = Mover::Idle;
-        self.has_recovered = true;
-        if at == 0 {
-            self.plain = plain;
-            self.known_map = Interned::new(self.map().clone());
-        }
-        Some(())
-    }
-
-    fn ask_others(&mut self, at: usize, do_answer: bool) {
-        let Mover::Asks(own) = self.movers[at] else { return };
-        let plan = own.ownership.plan().cloned().map(Interned::new);
-        let waits = |request| Mover::Waits(Message::new(request, 0), plan);
-        self.movers[at] = self.first_step(own, do_answer).map_or(Mover::Idle, waits);
-    }
-
-    /// Returns what a mover begins with, by its own chain's earlier or present status.
-    fn first_step(&self, own: Interned<Status>, do_others_answer: bool) -> Option<Request> {
-        let status = |it: &Chain| do_others_answer.then(|| Status::clone(&it.status));
-        let mut all = Vec::from_iter(self.chains.iter().map(status));
-        all[own.ownership.chain as usize] = Some(Status::clone(&own));
-        first_step(&own, &all)
-    }
-
-    fn run_mover(&mut self, setup: &Setup, at: usize, run: Option<Run>) -> Option<()> {
-        let Mover::Waits(sent, plan) = self.movers[at] else { return None };
-        let report = self.deliver(setup, run, sent)?;
-        let spec = self.spec.as_ref().filter(|_| report.page.is_some());
-        let through = spec.map_or(0, |spec| spec.end(sent.chain as u32));
-        let next = next_step(plan.as_deref(), Step::clone(&sent.step), report);
-        let waits = |request| Mover::Waits(Message::new(request, through), plan);
-        self.movers[at] = next.map_or(Mover::Idle, waits);
-        Some(())
-    }
-
-    /// Has a chain take a step, in one entry with a client's run if there is one.
-    fn deliver(&mut self, setup: &Setup, run: Option<Run>, message: Message) -> Option<Report> {
-        let Message { chain: at, step, through } = message;
-        let before = self.chains[at];
-        let mut conditions = self.conditions(setup, at);
-        if matches!(*step, Step::Seal(..)) && conditions.limits == SMALL_PAGES {
-            conditions.limits = MoveLimits::NODE;
-        }
-        let step = break_step(setup.lacks, step, &before, &mut conditions.fault);
-        let (to_run, to_step) = self.chains[at].run_after(run, Run::Step(step), conditions);
-        if let Some(run) = run {
-            (!is_refused(&to_run) && !is_for_each_chain(run)).then_some(())?;
-            self.note_split(setup, &before, run);
-            self.compare(setup, at, run, to_run);
-        }
-        let after = &self.chains[at];
-        self.spec.iter_mut().for_each(|spec| spec.take(&before, &step, through, after));
-        Some(report(&to_step))
-    }
-}
-
-/// Says whether a node sends a run to each chain that may have keys.
-fn is_for_each_chain(run: Run) -> bool {
-    match run {
-        Run::Commands(text) => text.starts_with("FUNCTION"),
-        run => matches!(run, Run::Flush | Run::Notifications(_)),
-    }
-}
-
-/// Returns the step that a mutant's chain takes, and sets its fault.
-fn break_step(
-    lacks: Option<Rule>,
-    step: Interned<Step>,
-    chain: &Chain,
-    fault: &mut Fault,
-) -> Interned<Step> {
-    match (lacks, &*step) {
-        (Some(Rule::AppliesInOrder), Step::Apply(page)) => {
-            let mut page = page.clone();
-            page.from = chain.status.progress.position.clone();
-            if page.to.note < page.from.note {
-                page.to = page.from.clone();
-            }
-            return Interned::new(Step::Apply(page));
-        }
-        (Some(Rule::Erases), Step::Erase) => fault.keeps_keys = true,
-        (Some(Rule::KeepsTime), Step::Apply(_)) => fault.lost = b"t",
-        _ => {}
-    }
-    step
 }
