@@ -1,6 +1,6 @@
 //! The keys and the commands of the models of moves. The names of moving keys start with `k`.
 //!
-//! A leaf of a collection has at most 1,900 bytes, so two elements of 1,000 bytes need several rows.
+//! A leaf of a collection has at most 1,900 bytes, so two elements of 1,000 bytes need two rows.
 
 use super::chain::Run::{self, Commands};
 use super::setup::{Case, Move};
