@@ -6,11 +6,12 @@ use crate::chain::world::{
     newest, replicas, teachings,
 };
 use crate::machine::single;
-use chainring_model::chain::msg::{Changes, Reply, Request, Resumed, Scanned};
+use chainring_model::chain::msg::{Changes, Reply, Resumed, Scanned};
 use chainring_model::chain::{ChainActor, ChainState, Msg, View};
 use chainring_model::kv::Outcome;
 use stateright::Property;
-use stateright::actor::Id;
+use stateright::actor::{Actor, Command, Envelope, Id, Out};
+use std::borrow::Cow;
 use std::rc::Rc;
 
 /// A reachability goal: a condition that some execution of a model must reach.
@@ -266,25 +267,40 @@ fn acknowledged<W: World>(_: &W, state: &W::State) -> bool {
     !W::system(state).history().acknowledged().is_empty()
 }
 
-fn duplicate_answered<W: World>(_: &W, state: &W::State) -> bool {
-    let system = W::system(state);
-    let heads: Vec<_> = (members(system).iter())
-        .filter(|member| member.view.chain.len() > 1)
-        .filter_map(|member| member.view.head())
-        .collect();
-    messages(system).any(|envelope| match envelope.msg {
+fn duplicate_answered<W: World>(world: &W, state: &W::State) -> bool {
+    request_causes(world, state, |view, id, sent| match sent {
         Msg::Reply(Reply { outcome, .. }) => {
-            heads.contains(&envelope.src)
+            view.chain.len() > 1
+                && view.head() == Some(id)
                 && !matches!(single::decoded(outcome), Outcome::Value(_) | Outcome::Refused(_))
         }
         _ => false,
     })
 }
 
-fn dirty_forwarded<W: World>(_: &W, state: &W::State) -> bool {
-    messages(W::system(state)).any(|envelope| match envelope.msg {
-        Msg::Request(Request { id, .. }) => id.gateway != envelope.src,
-        _ => false,
+fn dirty_forwarded<W: World>(world: &W, state: &W::State) -> bool {
+    request_causes(world, state, |_, _, sent| matches!(sent, Msg::Request(it) if it.op.is_read()))
+}
+
+/// Returns whether a request in flight makes its replica send a message that `is_wanted` accepts,
+/// given the replica's view and id. The network cannot tell that, since a reduction renames the
+/// senders of requests and replies.
+fn request_causes<W: World>(
+    world: &W,
+    state: &W::State,
+    is_wanted: impl Fn(&View, Id, &Msg) -> bool,
+) -> bool {
+    let system = W::system(state);
+    let mut requests = messages(system).filter(|it| matches!(it.msg, Msg::Request(_)));
+    requests.any(|Envelope { src, dst, msg }| {
+        let at = usize::from(dst);
+        let Some(before @ ChainState::Replica(replica)) = system.states().nth(at) else {
+            return false;
+        };
+        let mut out = Out::new();
+        world.actors()[at].on_msg(dst, &mut Cow::Borrowed(before), src, msg.clone(), &mut out);
+        out.iter()
+            .any(|it| matches!(it, Command::Send(_, sent) if is_wanted(&replica.view, dst, sent)))
     })
 }
 

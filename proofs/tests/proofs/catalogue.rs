@@ -108,3 +108,39 @@ fn every_invariant_has_a_sentence() {
         }
     }
 }
+
+/// Goals that some models are set up to begin in: those without clients, with a lease, in the
+/// middle of a move, or with a client that sends two commands at once.
+const STARTS: [&str; 4] = [
+    "every operation returned",
+    "the tail has a lease",
+    "a copy is no vote",
+    "two commands of a connection are under way",
+];
+
+/// Returns the other *sometimes* properties that hold before the first step.
+fn reached_at_start<M: Model>(model: &M) -> Vec<&'static str> {
+    let starts = model.init_states();
+    let mut all = model.properties();
+    all.retain(|it| it.expectation == Expectation::Sometimes && !STARTS.contains(&it.name));
+    all.retain(|it| starts.iter().any(|start| (it.condition)(model, start)));
+    all.iter().map(|it| it.name).collect()
+}
+
+#[test]
+fn no_model_reaches_a_goal_before_its_first_step() {
+    let (intact, pruning) = (Without(None), Pruning::On);
+    let mut vacuous = Vec::new();
+    for entry in catalogue::all() {
+        let properties = match &entry.subject {
+            Subject::Chain(setup) => reached_at_start(&setup.model(intact, pruning)),
+            Subject::Ring(setup) => reached_at_start(&setup.model(intact, pruning)),
+            Subject::Coordinators(setup) => reached_at_start(&setup.model(intact, pruning)),
+            Subject::Membership(setup) => reached_at_start(&setup.model(intact, pruning)),
+            Subject::Witnesses(setup) => reached_at_start(&setup.model(intact, pruning)),
+            Subject::Front(setup) => reached_at_start(&setup.model(intact, pruning)),
+        };
+        vacuous.extend(properties.iter().map(|property| format!("{}: {property}", entry.name)));
+    }
+    assert!(vacuous.is_empty(), "these cannot fail: {vacuous:#?}");
+}
