@@ -124,8 +124,8 @@ fn of_values() -> Vec<System> {
         ),
         system(
             "move-sweeps",
-            "2 chains, 1 collection and 1 move; 1 write; keys and fields expire, both chains \
-             sweep, and their clocks may differ",
+            "2 chains, 1 collection and 1 move; 1 write; both chains sweep, and either keys \
+             and fields expire or the clocks differ",
             18_492,
             Setup {
                 cases: &SWEPT,
@@ -175,7 +175,7 @@ fn of_surroundings() -> Vec<System> {
         system(
             "move-recovery",
             "2 chains, 2 keys and 1 move; 1 chain goes back to earlier rows, either before the seal \
-             and with 2 writes, or at any time without writes",
+             and with 2 writes, or without writes, a target only until the source may erase",
             26_498,
             Setup {
                 cases: &[COUNTERS, Case { sends: 0, ..COUNTERS }],
@@ -288,6 +288,8 @@ impl Model for Moves {
         all.extend(self.setup.outcomes.iter().copied().map(sometimes_ends));
         if self.setup.events.contains(&Event::Watch) {
             all.push(Claim::always(WATCH, |it, world| world.watch_sees_writes(&it.setup)));
+            let runs = |it: &Moves, world: &World| world.watchers(&it.setup).next().is_some();
+            all.push(Claim::sometimes("a watching transaction runs", runs));
         }
         if self
             .setup

@@ -85,15 +85,19 @@ impl World {
             && (is_sealed || reported == self.plain.status.keys)
     }
 
+    /// Returns the chains that would run the watching transaction.
+    pub fn watchers(&self, setup: &Setup) -> impl Iterator<Item = usize> {
+        let answers = self.watch.map(|watch| self.answers(setup, Run::Exec(KEY, watch.of_chain)));
+        answers.into_iter().flatten().filter(|(_, answers)| has_run(answers)).map(|(at, _)| at)
+    }
+
     /// Says whether the watching transaction can run only where it could in the plain store, and
     /// where the specification allows it.
     pub fn watch_sees_writes(&self, setup: &Setup) -> bool {
         let Some(watch) = self.watch else { return true };
-        let runs = |answers: &[u8]| Answers::new(answers).next() == Some(Answer::Reply(b"*0\r\n"));
-        let answers = self.answers(setup, Run::Exec(KEY, watch.of_chain));
-        answers.into_iter().filter(|(_, answers)| runs(answers)).all(|(at, _)| {
+        self.watchers(setup).all(|at| {
             let conditions = self.conditions_of_plain(setup, at);
-            runs(&self.plain.ask(Run::Exec(KEY, watch.of_plain), conditions))
+            has_run(&self.plain.ask(Run::Exec(KEY, watch.of_plain), conditions))
                 && self.spec.iter().all(|spec| spec.may_exec(at as u32))
         })
     }
@@ -196,4 +200,9 @@ fn sum_of_counts(answers: &[Answered]) -> [[u64; 2]; 2] {
         }
     }
     sums
+}
+
+/// Says whether these answers are those of an empty transaction that has not been aborted.
+fn has_run(answers: &[u8]) -> bool {
+    Answers::new(answers).next() == Some(Answer::Reply(b"*0\r\n"))
 }
