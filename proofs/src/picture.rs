@@ -7,7 +7,7 @@
 //! exactly the checked history.
 
 mod bars;
-mod depict;
+pub(crate) mod depict;
 mod draw;
 mod events;
 mod handlers;

@@ -1,6 +1,7 @@
 //! Tells a run in a terminal: its steps, what its clients saw, and why no order explains that.
 
 use chainring_proofs::claim::Claim;
+use chainring_proofs::internal::is_definite;
 use chainring_proofs::picture::{Ending, Kind, Operation, Picture, Row};
 
 /// Prints a run that violates `property`. `is_verbose` prints each message with all its fields.
@@ -17,9 +18,18 @@ pub fn say(picture: &Picture, property: &str, is_verbose: bool) {
             if is_verbose { row.line.clone() } else { step(picture, row) }
         );
     }
-    // A failure of the refinement check follows the property's description.
-    if let Some(Ending::Falls(_, text)) = &picture.ending {
-        text.lines().skip(1).for_each(|line| say!("       {line}"));
+    // A failure of the refinement check follows the property's description: first the call, and
+    // in the last line the rule that it breaks.
+    if let Some(Ending::Falls(_, text)) = &picture.ending
+        && let failure @ [.., rule] = &Vec::from_iter(text.lines().skip(1))[..]
+    {
+        if is_verbose {
+            say!("  The specification does not allow this call:");
+            failure.iter().for_each(|line| say!("    {line}"));
+        } else {
+            say!("  The specification does not allow one of these steps (-v shows the call):");
+            say!("    {rule}");
+        }
     }
     if !picture.operations.is_empty() {
         say!("  What the clients saw:");
@@ -59,24 +69,33 @@ fn seen(picture: &Picture, operation: &Operation) -> String {
 }
 
 /// Explains a history that is not linearizable. A run ends at its first violation, so the last
-/// result is the one that no order allows.
+/// result is the one that cannot be added. An operation with an unknown outcome may take effect at
+/// any later time, so it precedes none.
 fn why_no_order(operations: &[Operation]) -> Vec<String> {
     let ended = operations.iter().filter_map(|it| Some((it, it.ended.as_ref()?)));
-    let Some((last, (_, result))) = ended.clone().max_by_key(|(_, (end, _))| *end) else {
+    let ended = ended.filter(|(_, (_, result))| is_definite(result));
+    let Some((last, _)) = ended.clone().max_by_key(|(_, (end, _))| *end) else {
         return Vec::new();
     };
     let earlier = ended.filter(|(_, (end, _))| *end < last.from);
-    let earlier = Vec::from_iter(earlier.map(|(it, _)| format!("`{}`", it.what)));
-    let what = &last.what;
+    let mut earlier = Vec::from_iter(earlier.map(|(it, _)| it.what.as_str()));
+    earlier.sort_unstable();
+    let earlier =
+        Vec::from_iter(earlier.chunk_by(|one, next| one == next).map(|same| match same {
+            [what] if *what == last.what => format!("another `{what}`"),
+            [what] => format!("`{what}`"),
+            _ => format!("{} calls of `{}`", same.len(), same[0]),
+        }));
     if earlier.is_empty() {
-        return vec![format!("In no order of these operations does `{what}` return {result}.")];
+        return vec!["No order of these operations gives all of these results.".to_string()];
     }
     vec![
         format!(
-            "`{what}` began after {} had returned, so it must come later.",
+            "`{}`, which ended last, began after {} had returned.",
+            last.what,
             earlier.join(" and ")
         ),
-        format!("In no such order of these operations does it return {result}."),
+        "So it must come later, and no such order gives all of these results.".to_string(),
     ]
 }
 
@@ -101,14 +120,24 @@ mod tests {
     #[test]
     fn only_operations_that_had_returned_must_come_earlier() {
         let read = operation("GET x", 4, Some((6, "nil")));
-        let overlapping = [operation("SET x b", 0, Some((5, "OK"))), operation("DEL x", 1, None)];
-        let mut all = [&overlapping[..], &[read]].concat();
+        let mut all = vec![
+            operation("SET x b", 0, Some((5, "done"))),
+            operation("DEL x", 1, None),
+            operation("SET x c", 0, Some((2, "unknown"))),
+            operation("SET x d", 5, Some((7, "unknown"))),
+            read,
+        ];
         assert_eq!(
             why_no_order(&all),
-            ["In no order of these operations does `GET x` return nil."]
+            ["No order of these operations gives all of these results."]
         );
-        all.push(operation("SET x a", 0, Some((3, "OK"))));
-        let why = why_no_order(&all);
-        assert_eq!(why[0], "`GET x` began after `SET x a` had returned, so it must come later.");
+        all.push(operation("SET x a", 0, Some((3, "done"))));
+        all.push(operation("GET x", 0, Some((3, "a"))));
+        assert_eq!(
+            why_no_order(&all)[0],
+            "`GET x`, which ended last, began after another `GET x` and `SET x a` had returned."
+        );
+        all.push(operation("GET x", 0, Some((2, "a"))));
+        assert!(why_no_order(&all)[0].contains("after 2 calls of `GET x` and `SET x a`"));
     }
 }

@@ -155,7 +155,7 @@ pub(crate) fn told(outcome: &Outcome) -> String {
 
 /// Returns whether a printed outcome shows that the operation was executed, rather than abandoned
 /// or rejected.
-pub(super) fn is_definite(outcome: &str) -> bool {
+pub fn is_definite(outcome: &str) -> bool {
     let refusals = [Refusal::Unavailable, Refusal::TooLarge].map(Outcome::Refused);
     refusals.iter().chain([&Outcome::Unknown]).all(|other| told(other) != outcome)
 }

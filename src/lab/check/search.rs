@@ -8,8 +8,8 @@ use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::lab::table::count;
 use crate::lab::{story, variant, waiting};
-use chainring_proofs::catalogue::{Entry, custom};
-use chainring_proofs::checker::run::{Options, Report, grouped};
+use chainring_proofs::catalogue::{Effort, Entry, custom};
+use chainring_proofs::checker::run::{Finding, Options, Report, grouped};
 use chainring_proofs::components::System;
 use chainring_proofs::record;
 use chainring_proofs::runs::Variant;
@@ -17,13 +17,15 @@ use std::process::ExitCode;
 
 /// Says what a check is about to search.
 pub fn introduction(entries: &[Entry], components: &[System]) -> String {
+    let is_partial = entries.iter().any(|entry| entry.effort == Effort::Partial);
+    let states = if is_partial { "some states" } else { "every state" };
     match (entries, components) {
-        ([Entry { name, about, .. }], []) => format!("Searching every state of {name} ({about})."),
+        ([Entry { name, about, .. }], []) => format!("Searching {states} of {name} ({about})."),
         ([], [System { name, configuration, .. }]) => {
             format!("Searching every state of {name} ({configuration}).")
         }
         _ => format!(
-            "Searching every state of {}. Each is a small system that runs a node's own code, and \
+            "Searching {states} of {}. Each is a small system that runs a node's own code, and \
              `--list -v` describes them.",
             count(entries.len() + components.len(), "model")
         ),
@@ -125,9 +127,13 @@ fn print(entry: Option<&Entry>, report: &Report, verbose: bool, width: usize, co
     if !verbose && !has_failed(report) {
         return;
     }
-    say!("{}", report.to_string().trim_end());
     if verbose {
+        say!("{}", report.to_string().trim_end());
         say!("\n{}", meaning::of_properties(report));
+    } else {
+        let mut failures = report.clone();
+        failures.properties.retain(|it| matches!(it.finding, Finding::Falls | Finding::Never));
+        say!("{}", failures.to_string().trim_end());
     }
     for verdict in report.properties.iter().filter(|verdict| !verdict.stands) {
         print_trace(entry, report, verdict.property, verbose);
@@ -168,9 +174,10 @@ fn print_trace(entry: Option<&Entry>, report: &Report, property: &str, verbose: 
     say!("\n  `{property}` is violated after these steps:");
     let Some(entry) = entry else { return mutants::say_component_run(&report.name, None, trace) };
     let variant = Variant::new(entry.clone(), None);
-    match variant.picture(&trace.path, None) {
+    let path = variant.shortened(&trace.path, property);
+    match variant.picture(&path, None) {
         Ok(picture) => story::say(&picture, property, verbose),
         Err(error) => say!("  {error}"),
     }
-    variant::say_how_to_open(&variant, &trace.path);
+    variant::say_how_to_open(&variant, &path);
 }
