@@ -139,7 +139,7 @@ fn a_counterexample_is_short_and_ends_with_what_the_clients_saw() {
     for part in [
         ". g0 > r0: ReadBatch: GET x\n",
         "s0: GET x returned absent in step ",
-        "`GET x`, which ended last, began after `SET x a` had returned",
+        "A `GET x` that returned absent began after `SET x a` had returned",
     ] {
         assert!(text.contains(part) && !text.contains('{'), "{part}: {text}");
     }

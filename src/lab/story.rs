@@ -74,7 +74,7 @@ fn seen(picture: &Picture, operation: &Operation) -> String {
 fn why_no_order(operations: &[Operation]) -> Vec<String> {
     let ended = operations.iter().filter_map(|it| Some((it, it.ended.as_ref()?)));
     let ended = ended.filter(|(_, (_, result))| is_definite(result));
-    let Some((last, _)) = ended.clone().max_by_key(|(_, (end, _))| *end) else {
+    let Some((last, (_, result))) = ended.clone().max_by_key(|(_, (end, _))| *end) else {
         return Vec::new();
     };
     let earlier = ended.filter(|(_, (end, _))| *end < last.from);
@@ -91,7 +91,7 @@ fn why_no_order(operations: &[Operation]) -> Vec<String> {
     }
     vec![
         format!(
-            "`{}`, which ended last, began after {} had returned.",
+            "A `{}` that returned {result} began after {} had returned.",
             last.what,
             earlier.join(" and ")
         ),
@@ -135,7 +135,7 @@ mod tests {
         all.push(operation("GET x", 0, Some((3, "a"))));
         assert_eq!(
             why_no_order(&all)[0],
-            "`GET x`, which ended last, began after another `GET x` and `SET x a` had returned."
+            "A `GET x` that returned nil began after another `GET x` and `SET x a` had returned."
         );
         all.push(operation("GET x", 0, Some((2, "a"))));
         assert!(why_no_order(&all)[0].contains("after 2 calls of `GET x` and `SET x a`"));
