@@ -15,7 +15,7 @@ use crate::limits::{
     BRIEF_BYTES, BRIEF_GROWTH, ENTRY_BYTES, ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES,
 };
 use crate::message::encode_signal;
-use crate::moves::MoveLimits;
+use crate::move_limits::MoveLimits;
 use crate::reply::Reply;
 use crate::rows::{Bytes, Rows, Table};
 use crate::run::{Header, Item, Run};

@@ -5,4 +5,4 @@ pub mod cold;
 pub use crate::answer::refusal;
 pub use crate::entry::execute_limited;
 pub use crate::import_state::plan::position::{imported_offset, loading_place};
-pub use crate::moves::MoveLimits;
+pub use crate::move_limits::MoveLimits;

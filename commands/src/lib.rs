@@ -65,6 +65,7 @@ mod level;
 pub mod limits;
 mod long_string;
 mod message;
+mod move_limits;
 #[doc(hidden)]
 pub mod move_state;
 #[doc(hidden)]

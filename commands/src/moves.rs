@@ -6,7 +6,6 @@
 //! Each step is an item of an ordinary run, and all state is in rows. So a move goes on after any
 //! crash or change of view. The specification is `proofs/spec/src/moves.rs`.
 
-mod limits;
 mod notes;
 mod page;
 mod source;
@@ -16,7 +15,6 @@ mod target;
 mod tests;
 mod walk;
 
-pub use limits::MoveLimits;
 pub(crate) use source::note_entry;
 pub(crate) use splits::count_split;
 

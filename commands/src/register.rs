@@ -8,7 +8,7 @@ pub use crate::register_layout::{Held, key, name};
 
 use crate::entry::{execute_in, read_in};
 use crate::inputs::Inputs;
-use crate::moves::MoveLimits;
+use crate::move_limits::MoveLimits;
 use crate::rows::{Bytes, Order, Row, Rows, Table};
 use crate::run::{Item, Run};
 use std::ops::Bound;
