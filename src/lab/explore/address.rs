@@ -1,7 +1,7 @@
 //! The explorer's URLs and response types.
 
 use crate::lab::plain::Plain;
-use chainring_proofs::catalogue;
+use chainring_proofs::catalogue::{self, Entry, Subject};
 use chainring_proofs::runs::{AnyMutant, Variant};
 
 /// What the addresses of stateright's Explorer begin with, after the first slash.
@@ -12,6 +12,13 @@ pub const INDEX: &str = "/index";
 
 /// Stands for the real protocol where an address names a mutant.
 const WHOLE: &str = "whole";
+
+/// Returns a link to the guided run that is closest to a model.
+pub fn tour_link(entry: &Entry) -> String {
+    let is_ring = matches!(entry.subject, Subject::Ring(_) | Subject::Membership(_));
+    let protocol = if is_ring { "ring" } else { "chain" };
+    format!("<a href=\"/tour/{protocol}\">A guided run of the {protocol}</a>")
+}
 
 /// A model that stateright's Explorer can open.
 #[derive(Clone)]

@@ -2,7 +2,7 @@
 //! what can happen next.
 
 use super::address::{self, INDEX, Model, slug};
-use super::{choices, taken, tour};
+use super::{choices, taken};
 use crate::lab::overview;
 use crate::lab::page::{LEGEND, Page, escaped};
 use chainring_proofs::catalogue::{Effort, Steps};
@@ -80,7 +80,7 @@ pub fn page(variant: &Variant, path: &str) -> Result<String, String> {
     page.raw(&format!(
         "{STYLE}<nav>{} <a href=\"{INDEX}\">All models</a> <a href=\"{}\">This state in \
          stateright's Explorer</a></nav><p>{} <small>({})</small></p>",
-        tour::link(entry),
+        address::tour_link(entry),
         escaped(&explorer),
         escaped(entry.about),
         escaped(&entry.configuration())

@@ -5,9 +5,9 @@
 //! steps are [sorted](super::choices).
 
 use super::address::{self, Answer, INDEX, Model};
+use super::choices;
 use super::state::notes;
 use super::workers::{MOST, Workers};
-use super::{choices, tour};
 use crate::lab::draw::states;
 use crate::lab::overview;
 use crate::lab::page::escaped;
@@ -68,7 +68,7 @@ fn banner(model: &Model, max_states: usize) -> String {
             let _ = write!(
                 html,
                 "<a id=\"back\" href=\"{page}\">This state in Chainring's explorer</a> {} ",
-                tour::link(variant.entry())
+                address::tour_link(variant.entry())
             );
             let about = format!("{}. {}", variant.entry().about, notes(variant).join(" "));
             (about, "takes every step separately, so it meets more states than")

@@ -10,7 +10,6 @@ use super::state::{STYLE, figure};
 use super::taken::{self, prose};
 use crate::lab::overview;
 use crate::lab::page::{Page, escaped};
-use chainring_proofs::catalogue::{Entry, Subject};
 use chainring_proofs::runs::Variant;
 
 /// The guided runs, by protocol.
@@ -60,13 +59,6 @@ pub fn page(route: &str) -> Result<String, String> {
         taken::sources(steps)
     ));
     Ok(page.finish())
-}
-
-/// Returns a link to the guided run that is closest to a model.
-pub fn link(entry: &Entry) -> String {
-    let is_ring = matches!(entry.subject, Subject::Ring(_) | Subject::Membership(_));
-    let protocol = if is_ring { "ring" } else { "chain" };
-    format!("<a href=\"/tour/{protocol}\">A guided run of the {protocol}</a>")
 }
 
 /// Returns a file's model and pages.

@@ -204,6 +204,11 @@ pub(super) fn report(answers: &[u8]) -> Report {
     }
 }
 
+/// Says whether a command has got an error reply.
+pub(super) fn has_error(answers: &[u8]) -> bool {
+    Answers::new(answers).any(|answer| matches!(answer, Answer::Reply([b'-', ..])))
+}
+
 /// Says whether a chain has refused a run because it does not own the keys.
 pub(super) fn is_refused(answers: &[u8]) -> bool {
     Answers::new(answers).any(|answer| match answer {

@@ -1,8 +1,8 @@
 //! What has to hold in each state of a model of moves.
 
-use super::chain::{Answered, Run, is_refused};
-use super::setup::{Event, SHORT_BACKLOG, Setup};
-use super::world::{Action, KEY, Mover, World};
+use super::chain::{Answered, Run, has_error, is_refused};
+use super::setup::{Event, KEY, SHORT_BACKLOG, Setup};
+use super::world::{Action, Mover, World};
 use crate::checker::intern::fingerprint;
 use chainring_commands::move_state::{Mode, Outcome, Role, Status};
 use chainring_commands::{Answer, Answers};
@@ -13,11 +13,6 @@ const MOST_STEPS: usize = 400;
 
 /// The reads of what each chain with keys has a copy of.
 const SHARED_READS: [Run; 2] = [Run::Commands("FUNCTION DUMP"), Run::Notifications(None)];
-
-/// Says whether a command has got an error reply.
-pub(super) fn has_error(answers: &[u8]) -> bool {
-    Answers::new(answers).any(|answer| matches!(answer, Answer::Reply([b'-', ..])))
-}
 
 impl World {
     /// Lists the chains that answer a run, each with its answers. A closed chain may be gone.

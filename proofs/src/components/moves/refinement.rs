@@ -4,8 +4,7 @@
 //! all indexes that the source had when it was read.
 
 use super::chain::Chain;
-use super::setup::Case;
-use super::world::KEY;
+use super::setup::{Case, KEY};
 use crate::components::spec_steps::{Taken, take};
 use chainring_commands::move_state::step::Step;
 use chainring_commands::move_state::{Plan, Role};

@@ -6,6 +6,9 @@ use chainring_commands::move_state::{Mode, Outcome};
 use chainring_commands::shard_map::{SLOTS, Selection};
 use std::fmt::{self, Display, Formatter};
 
+/// The key of the models that have only one.
+pub(super) const KEY: &str = "k";
+
 /// A rule that a mutant lacks.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Rule {

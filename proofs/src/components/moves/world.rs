@@ -5,7 +5,7 @@ mod clients;
 mod events;
 mod movers;
 
-use super::chain::{Answered, Chain, Conditions, Fault, Run};
+use super::chain::{Answered, Chain, Conditions, Fault, Run, has_error};
 use super::refinement::Spec;
 use super::setup::{Case, Event, LATER, Rule, Setup};
 use crate::checker::intern::Interned;
@@ -15,9 +15,6 @@ use chainring_commands::move_state::step::Step;
 use chainring_commands::move_state::{Plan, Role, Status};
 use chainring_commands::mover::{Request, next_step};
 use chainring_commands::shard_map::{Base, ShardMap};
-
-/// The key of the models that have only one.
-pub(super) const KEY: &str = "k";
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Action {
@@ -55,7 +52,7 @@ pub(super) struct Message {
     through: u8,
 }
 
-/// A `WATCH` of [`KEY`], with the answers of the chain and of the plain store.
+/// A `WATCH` of [`KEY`](super::setup::KEY), with the answers of the chain and of the plain store.
 #[derive(Clone, Copy, Debug, Hash, PartialEq)]
 pub(super) struct Watch {
     pub of_chain: Answered,
@@ -134,7 +131,7 @@ impl World {
         for (text, is_old) in old.chain(case.first.iter().map(|text| (text, false))) {
             let conditions = Conditions { is_old, ..world.conditions(setup, 0) };
             let answers = world.plain.run(Run::Commands(text), conditions);
-            assert!(!super::checks::has_error(&answers), "{text}: {}", answers.escape_ascii());
+            assert!(!has_error(&answers), "{text}: {}", answers.escape_ascii());
         }
         world.chains[0] = world.plain;
         world.spec = setup.is_refined.then(|| Spec::new(setup.chains, case, &world.plain));

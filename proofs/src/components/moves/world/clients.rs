@@ -1,8 +1,8 @@
 //! What clients and sweeps do to a chain, and the comparison with the plain store.
 
-use super::{KEY, Watch, World};
+use super::{Watch, World};
 use crate::components::moves::chain::{Answered, Chain, Conditions, Run, is_refused};
-use crate::components::moves::setup::{Rule, Setup};
+use crate::components::moves::setup::{KEY, Rule, Setup};
 use chainring_commands::move_state::Role;
 
 impl World {
