@@ -11,8 +11,6 @@ mod page;
 mod source;
 mod splits;
 mod target;
-#[cfg(test)]
-mod tests;
 mod walk;
 
 pub(crate) use source::note_entry;
@@ -143,3 +141,6 @@ fn adopt(Chain { ownership, progress }: &mut Chain, map: &ShardMap) {
     }
     ownership.map = map.clone();
 }
+
+#[cfg(test)]
+mod tests;
