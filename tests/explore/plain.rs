@@ -40,7 +40,7 @@ fn a_browser_steps_through_a_specification_and_opens_a_mutant_of_a_component() {
     let explorer = Explorer::start(&["spec-chain"]);
     browser.open(&format!("http://{}/", explorer.addr));
     shows(&mut browser, ".overview", "the chain is A, B");
-    shows(&mut browser, "nav > ul:last-child li:first-child", "invoke(op 0)");
+    shows(&mut browser, ".path-list ~ ul li:first-child", "invoke(op 0)");
     for step in ["invoke(op 0)", "restart(node A, term 1)", "append(node A, index 1, entry 0)"] {
         click(&mut browser, step);
         shows(&mut browser, ".is-selected-state", step);
