@@ -5,7 +5,7 @@ use chainring_model::Without;
 use chainring_proofs::catalogue::{self, Effort, Entry, Subject, select};
 use chainring_proofs::checker::reduce::Pruning;
 use chainring_proofs::{claim, mutants, record};
-use stateright::{Expectation, Model};
+use stateright::{Expectation, Model, Property};
 
 fn names(pattern: &str, effort: Effort) -> Vec<&'static str> {
     let chosen = select(&[pattern.to_string()], effort).expect("it names models");
@@ -84,27 +84,43 @@ fn a_model_of_single_operations_names_both_features_as_off() {
     assert!(lacks(&entry, "batches") && lacks(&entry, "changeable coordinators"));
 }
 
-fn invariants(model: &impl Model) -> Vec<&'static str> {
-    let all = model.properties().into_iter();
-    all.filter(|it| it.expectation != Expectation::Sometimes).map(|it| it.name).collect()
+struct Claimed {
+    name: &'static str,
+    /// Whether it is a *sometimes* property.
+    is_goal: bool,
+    is_reached_at_start: bool,
+}
+
+/// Lists the properties of an entry's model.
+fn claimed(entry: &Entry) -> Vec<Claimed> {
+    fn of<M: Model>(model: &M) -> Vec<Claimed> {
+        let starts = model.init_states();
+        let describe = |it: Property<M>| {
+            let is_goal = it.expectation == Expectation::Sometimes;
+            let holds = |start| (it.condition)(model, start);
+            let is_reached_at_start = is_goal && starts.iter().any(holds);
+            Claimed { name: it.name, is_goal, is_reached_at_start }
+        };
+        model.properties().into_iter().map(describe).collect()
+    }
+    let (intact, pruning) = (Without(None), Pruning::On);
+    match &entry.subject {
+        Subject::Chain(setup) => of(&setup.model(intact, pruning)),
+        Subject::Ring(setup) => of(&setup.model(intact, pruning)),
+        Subject::Coordinators(setup) => of(&setup.model(intact, pruning)),
+        Subject::Membership(setup) => of(&setup.model(intact, pruning)),
+        Subject::Witnesses(setup) => of(&setup.model(intact, pruning)),
+        Subject::Front(setup) => of(&setup.model(intact, pruning)),
+    }
 }
 
 #[test]
 fn every_invariant_has_a_sentence() {
     let walks = (0..50).flat_map(|seed| ["chain", "ring"].map(|it| format!("walk-{it}-{seed}")));
     let walks = walks.map(|name| catalogue::find(&name).expect("a walk"));
-    let (intact, pruning) = (Without(None), Pruning::On);
     for entry in catalogue::all().into_iter().chain(walks) {
-        let properties = match &entry.subject {
-            Subject::Chain(setup) => invariants(&setup.model(intact, pruning)),
-            Subject::Ring(setup) => invariants(&setup.model(intact, pruning)),
-            Subject::Coordinators(setup) => invariants(&setup.model(intact, pruning)),
-            Subject::Membership(setup) => invariants(&setup.model(intact, pruning)),
-            Subject::Witnesses(setup) => invariants(&setup.model(intact, pruning)),
-            Subject::Front(setup) => invariants(&setup.model(intact, pruning)),
-        };
-        for property in properties {
-            assert!(claim::sentence(property).is_some(), "{}: {property}", entry.name);
+        for Claimed { name, .. } in claimed(&entry).into_iter().filter(|it| !it.is_goal) {
+            assert!(claim::sentence(name).is_some(), "{}: {name}", entry.name);
         }
     }
 }
@@ -118,29 +134,13 @@ const STARTS: [&str; 4] = [
     "two commands of a connection are under way",
 ];
 
-/// Returns the other *sometimes* properties that hold before the first step.
-fn reached_at_start<M: Model>(model: &M) -> Vec<&'static str> {
-    let starts = model.init_states();
-    let mut all = model.properties();
-    all.retain(|it| it.expectation == Expectation::Sometimes && !STARTS.contains(&it.name));
-    all.retain(|it| starts.iter().any(|start| (it.condition)(model, start)));
-    all.iter().map(|it| it.name).collect()
-}
-
 #[test]
 fn no_model_reaches_a_goal_before_its_first_step() {
-    let (intact, pruning) = (Without(None), Pruning::On);
     let mut vacuous = Vec::new();
     for entry in catalogue::all() {
-        let properties = match &entry.subject {
-            Subject::Chain(setup) => reached_at_start(&setup.model(intact, pruning)),
-            Subject::Ring(setup) => reached_at_start(&setup.model(intact, pruning)),
-            Subject::Coordinators(setup) => reached_at_start(&setup.model(intact, pruning)),
-            Subject::Membership(setup) => reached_at_start(&setup.model(intact, pruning)),
-            Subject::Witnesses(setup) => reached_at_start(&setup.model(intact, pruning)),
-            Subject::Front(setup) => reached_at_start(&setup.model(intact, pruning)),
-        };
-        vacuous.extend(properties.iter().map(|property| format!("{}: {property}", entry.name)));
+        let mut goals = claimed(&entry);
+        goals.retain(|it| it.is_reached_at_start && !STARTS.contains(&it.name));
+        vacuous.extend(goals.iter().map(|it| format!("{}: {}", entry.name, it.name)));
     }
     assert!(vacuous.is_empty(), "these cannot fail: {vacuous:#?}");
 }
