@@ -25,7 +25,7 @@ pub fn introduction(entries: &[Entry], components: &[System]) -> String {
             format!("Searching every state of {name} ({configuration}).")
         }
         _ => format!(
-            "Searching {states} of {}. Each is a small system that runs a node's own code, and \
+            "Searching {states} of {}. Each is a small system that runs Chainring's own code, and \
              `--list -v` describes them.",
             count(entries.len() + components.len(), "model")
         ),

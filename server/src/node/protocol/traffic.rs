@@ -82,8 +82,8 @@ pub(crate) trait Traffic: Protocol {
     /// executes commands.
     fn may_take_long(state: &Self::State, msg: &Self::Msg) -> bool;
 
-    /// Returns the same for a timer. A protocol with leases must pick none, because a node takes a
-    /// turn that has paused to have fired the timers that end its lease.
+    /// Returns the same for a timer. A protocol with leases must always return false. While a step
+    /// is detached, a node assumes that all due timers have fired, also those that end its lease.
     fn timer_may_take_long(_: &Self::State, _: &Self::Timer) -> bool {
         false
     }
