@@ -134,8 +134,11 @@ impl World {
             let state = fingerprint((&world, turn % setup.chains));
             let is_known = ending.contains(&state);
             if is_known || !world.has_work() {
-                ending.extend(passed);
-                return is_known || world.is_settled(setup);
+                let ends = is_known || world.is_settled(setup);
+                if ends {
+                    ending.extend(passed);
+                }
+                return ends;
             }
             passed.push(state);
             if world.case(setup).moves[0].watch_ms > 0 {
