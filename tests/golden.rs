@@ -652,9 +652,32 @@ fn a_rings_actors_have_the_bytes_of_the_released_messages() {
 }
 
 #[test]
+fn a_chains_actors_have_the_bytes_of_the_released_messages() {
+    let samples = include_str!("golden/bytes.txt").lines().filter_map(|line| line.split_once(' '));
+    let samples = Vec::from_iter(samples.filter(|(name, _)| name.starts_with("chain::Msg::")));
+    assert_eq!(samples.len(), 21);
+    for (name, hex) in samples {
+        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+        let bytes = Vec::from_iter((0..hex.len()).step_by(2).map(byte));
+        let msg: chain::Message = codec::decode(&bytes).unwrap();
+        assert_eq!(msg, codec::decode::<chain::Msg>(&bytes).unwrap().into(), "{name}");
+        assert_eq!(codec::encode(&msg).unwrap(), bytes, "{name}");
+        if let chain::Message::Durable(it) = msg {
+            assert_eq!(codec::encode(&chain::Message::Committed(it)).unwrap(), bytes);
+        }
+    }
+    let synced = chain::Message::Synced(chain::msg::Durable { term: term(), index: 300 });
+    let next = chain::Message::ReadAhead(chain::msg::Fetch { since: 8, after: None });
+    for msg in [synced, next, chain::Message::Level(3), chain::Message::Leave] {
+        assert_eq!(codec::decode::<chain::Message>(&codec::encode(&msg).unwrap()).unwrap(), msg);
+    }
+}
+
+#[test]
 fn an_unknown_or_truncated_packet_is_refused() {
     for bytes in [&[FIRST_BYTE][..], &[FIRST_BYTE, 250], &[FIRST_BYTE, 1, 7], &[199, 0], &[]] {
         assert!(codec::decode::<Packet<chain::Msg>>(bytes).is_err(), "{bytes:?}");
+        assert!(codec::decode::<chain::Message>(bytes).is_err(), "{bytes:?}");
         assert!(codec::decode::<ring::Message>(bytes).is_err(), "{bytes:?}");
     }
 }

@@ -264,14 +264,23 @@ fn commands_know_no_protocol_socket_or_clock() {
 }
 
 /// The items that `model/src/compat/` defines.
-const ADAPTERS: [&str; 13] = [
+const ADAPTERS: [&str; 22] = [
+    "ChainActor",
+    "ChainNode",
+    "ChainShaping",
+    "ChainState",
     "Grouping",
     "GroupingNode",
     "GroupingState",
+    "ReplicaState",
     "RingActor",
     "RingNode",
     "RingShaping",
     "RingState",
+    "Shaping",
+    "chainring_model::chain::GatewayState",
+    "chainring_model::chain::Msg",
+    "chainring_model::chain::encoding::Message",
     "chainring_model::grouping",
     "chainring_model::ring::GatewayState",
     "chainring_model::ring::Msg",
@@ -309,7 +318,7 @@ fn no_node_and_no_built_in_model_uses_an_adapter() {
     }
     assert!(users.contains("server/src/node/trace/compat.rs"), "the test finds no use at all");
     users.retain(|file| !file.contains("/compat"));
-    assert!(users.is_empty(), "use `ring::Actor` and its types in {users:?}");
+    assert!(users.is_empty(), "use `chain::Actor`, `ring::Actor` and their types in {users:?}");
 }
 
 /// A macro of `tracing` would take `chainring_server` as its target, which users' filters miss.
@@ -391,6 +400,7 @@ fn the_parts_of_a_node_import_downward_only() {
         "server/src",
         &["node"],
         &[
+            &["rivals"],
             &["activity", "level", "past", "protocol", "shard", "time", "topics"],
             &["round_trips"],
             &["session", "shaper"],

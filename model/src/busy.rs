@@ -29,7 +29,7 @@ mod sender;
 
 pub use sender::{Observation, Sender};
 
-use crate::chain::{ChainState, ReplicaState, Timer, View};
+use crate::chain::{ActorState, Timer, View, replica};
 use crate::coordinator::{self, View as _};
 use crate::extension::Extension;
 use crate::ring;
@@ -178,15 +178,15 @@ impl Policy {
 
     /// Returns the time before which a timer of a chain's actor must not fire. `set` runs from when
     /// the actor set the timer to when it was first due.
-    pub fn postpone_in_chain<S>(
+    pub fn postpone_chain_timer<S>(
         &self,
         heard: &Heard,
-        state: &ChainState<S>,
+        state: &ActorState<S>,
         timer: Timer,
         set: Range<Duration>,
     ) -> Option<Duration> {
         let latest = match (state, timer) {
-            (ChainState::Coordinator(state), Timer::Views(timer)) => match timer {
+            (ActorState::Coordinator(state), Timer::Views(timer)) => match timer {
                 coordinator::Timer::Suspect(member) if self.keeps(Rule::Suspicion) => {
                     heard.latest(member).filter(|_| state.decided.members().contains(&member))
                 }
@@ -196,13 +196,13 @@ impl Policy {
                 }
                 _ => None,
             },
-            (ChainState::Replica(state), _) => self.awaited_by_replica(heard, state, timer),
-            (ChainState::Gateway(state), Timer::Retry(lane)) => {
+            (ActorState::Replica(state), _) => self.awaited_by_replica(heard, state, timer),
+            (ActorState::Gateway(state), Timer::Retry(lane)) => {
                 let (_, op, _) = state.lanes.get(&lane)?.pending.as_ref()?;
                 self.latest_in(heard, &state.view).filter(|_| op.bytes() > CHEAP_BYTES)
             }
             // An unsent write waits for a missing member, not for a busy one.
-            (ChainState::Gateway(state), Timer::Deadline(lane)) if state.lanes.get(&lane)?.sent => {
+            (ActorState::Gateway(state), Timer::Deadline(lane)) if state.lanes.get(&lane)?.sent => {
                 let members = state.view.members();
                 let is_read = state.lanes.get(&lane)?.pending.as_ref()?.1.is_read();
                 let takes_part = |id| id == self.own || members.contains(&id);
@@ -217,7 +217,7 @@ impl Policy {
         // An entry may have been lost, and a successor that is not busy could take it now.
         let is_idle = |id| heard.latest(id) < Some(set.start);
         let bound = match (state, timer) {
-            (ChainState::Replica(ReplicaState { view, .. }), Timer::Resend)
+            (ActorState::Replica(replica::State { view, .. }), Timer::Resend)
                 if view.successor(self.own).or(view.learner()).is_some_and(is_idle) =>
             {
                 RESEND_DELAY
@@ -233,7 +233,7 @@ impl Policy {
         until
     }
 
-    /// Works like [`Self::postpone_in_chain`] for a ring. Only its deadlines are postponed: a busy
+    /// Works like [`Self::postpone_chain_timer`] for a ring. Only its deadlines are postponed: a busy
     /// node's failure detector keeps running, and resends already wait longer for large values.
     pub fn postpone_in_ring(
         &self,
@@ -251,7 +251,7 @@ impl Policy {
     fn awaited_by_replica<S>(
         &self,
         heard: &Heard,
-        ReplicaState { view, window, unheard, .. }: &ReplicaState<S>,
+        replica::State { view, window, unheard, .. }: &replica::State<S>,
         timer: Timer,
     ) -> Option<Duration> {
         let neighbour = match timer {

@@ -22,32 +22,34 @@
 //!
 //! # Messages
 //!
-//! Handlers, diagrams and scripted model runs use the message names below. Each links to the
-//! variant of [`Msg`] that carries it; `chain/encoding.rs` translates between the two.
+//! Each is a variant of [`Message`]. Diagrams call a `Request` with a batch a `WriteBatch` or a
+//! `ReadBatch`.
 //!
 //! | message | from → to | purpose | source |
 //! |---|---|---|---|
-//! | [`Opened`](Msg::Opened) | gateway → client | a gateway has started; requests that were in flight have an unknown outcome | |
-//! | [`Invoke`](Msg::Invoke) / [`Return`](Msg::Return) | client ↔ gateway | a request and its outcome | |
-//! | [`WriteBatch`, `ReadBatch`, `Request`](Msg::Request) | gateway → head (writes), any replica (reads); replica → tail (dirty reads) | a batch, or one operation | OSDI '04 §3, ATC '09 §2.3 |
-//! | [`Reply`](Msg::Reply) | tail (writes), any replica (reads), head (duplicates) → gateway | its outcome | OSDI '04 §3 |
-//! | [`Redirect`](Msg::Redirect) | replica → gateway | the sender's view, where the request should have gone | |
-//! | [`Update`](Msg::Update) | predecessor → successor | the entry at an index of the log | OSDI '04 §3 |
-//! | [`Synced`](Msg::Durable) | replica → itself | its disk has the log up to an index | |
-//! | [`Durable`](Msg::Durable) | predecessor → successor; head → replica in doubt | all disks before the receiver have it | |
-//! | [`Missing`](Msg::Missing) | successor → predecessor | asks for the entries from an index on | |
-//! | [`Ack`](Msg::Ack) | successor → predecessor | everything up to an index is committed | OSDI '04 §3.3 |
-//! | [`CommitNotice`](Msg::Update) | replica → its node | a batch is committed | |
-//! | [`CommitQuery`](Msg::Unsure) | replica → head; member → members | asks how far the receiver has committed, after a restart or an install | |
-//! | [`Committed`](Msg::Durable) | member → head | how far it has committed, and in which term | |
-//! | [`DataDiverged`](Msg::Resumed) | auditor → its replica | its data differs from that of a majority | |
-//! | [`Join`, `Leave`, `Rebootstrap`](Msg::Views) | operator → replica | be in the chain; leave it; start it again from this data | |
-//! | [`Scan`](Msg::Scan) / [`Scanned`](Msg::Scanned) | client ↔ replica | a consistent page of keys | ATC '09 §2.3, for a range of keys |
-//! | [`ScanFor`](Msg::ScanFor) | replica → tail | forwards a scan whose range has a dirty key | |
-//! | [`Fetch`](Msg::Fetch) / [`Rows`](Msg::Rows) | learner ↔ tail | the tail's rows, page by page | OSDI '04 §3.3, "extending a chain" |
-//! | [`Caught`](Msg::Caught) / [`Changes`](Msg::Changes) | learner ↔ tail | what the tail has committed meanwhile | |
-//! | [`Resume`](Msg::Resume) / [`Resumed`](Msg::Resumed) | learner ↔ tail | whether a returning member can skip the full copy | |
-//! | [`Views`](Msg::Views) | replica, gateway ↔ coordinator | views, heartbeats, leases and reports: see [`coordinator`] | OSDI '04 §3.1 |
+//! | [`Opened`](Message::Opened) | gateway → client | a gateway has started; requests that were in flight have an unknown outcome | |
+//! | [`Invoke`](Message::Invoke) / [`Return`](Message::Return) | client ↔ gateway | a request and its outcome | |
+//! | [`Request`](Message::Request) | gateway → head (writes), any replica (reads); replica → tail (dirty reads) | a batch, or one operation | OSDI '04 §3, ATC '09 §2.3 |
+//! | [`Reply`](Message::Reply) | tail (writes), any replica (reads), head (duplicates) → gateway | its outcome | OSDI '04 §3 |
+//! | [`Redirect`](Message::Redirect) | replica → gateway | the sender's view, where the request should have gone | |
+//! | [`Update`](Message::Update) | predecessor → successor | the entry at an index of the log | OSDI '04 §3 |
+//! | [`Synced`](Message::Synced) | replica → itself | its disk has the log up to an index | |
+//! | [`Durable`](Message::Durable) | predecessor → successor; head → replica in doubt | all disks before the receiver have it | |
+//! | [`Missing`](Message::Missing) | successor → predecessor | asks for the entries from an index on | |
+//! | [`Ack`](Message::Ack) | successor → predecessor | everything up to an index is committed | OSDI '04 §3.3 |
+//! | [`CommitNotice`](Message::CommitNotice) | replica → its node | a batch is committed | |
+//! | [`CommitQuery`](Message::CommitQuery) | replica → head; member → members | asks how far the receiver has committed, after a restart or an install | |
+//! | [`Committed`](Message::Committed) | member → head | how far it has committed, and in which term | |
+//! | [`DataDiverged`](Message::DataDiverged) | auditor → its replica | its data differs from that of a majority | |
+//! | [`Join`](Message::Join), [`Leave`](Message::Leave), [`Rebootstrap`](Message::Rebootstrap) | operator → replica | be in the chain; leave it; start it again from this data | |
+//! | [`Level`](Message::Level) | node → its replica | the feature level in use | |
+//! | [`Scan`](Message::Scan) / [`Scanned`](Message::Scanned) | client ↔ replica | a consistent page of keys | ATC '09 §2.3, for a range of keys |
+//! | [`ScanFor`](Message::ScanFor) | replica → tail | forwards a scan whose range has a dirty key | |
+//! | [`Fetch`](Message::Fetch) / [`Rows`](Message::Rows) | learner ↔ tail | the tail's rows, page by page | OSDI '04 §3.3, "extending a chain" |
+//! | [`ReadAhead`](Message::ReadAhead) | tail → itself | the next page, before the learner asks | |
+//! | [`Caught`](Message::Caught) / [`Changes`](Message::Changes) | learner ↔ tail | what the tail has committed meanwhile | |
+//! | [`Resume`](Message::Resume) / [`Resumed`](Message::Resumed) | learner ↔ tail | whether a returning member can skip the full copy | |
+//! | [`Views`](Message::Views) | replica, gateway ↔ coordinator | views, heartbeats, leases and reports: see [`coordinator`] | OSDI '04 §3.1 |
 //!
 //! Messages may be lost, duplicated and reordered. Only a replica's messages to itself are
 //! reliable, until it crashes. `Update` and `Durable` carry the head's [`Term`], while `Missing`,
@@ -71,8 +73,8 @@
 //! 6. Each replica that gets the `Ack` applies the entry, trims its log, and acknowledges in turn.
 //!
 //! After step 4 nothing waits for a disk: a committed entry is in every log, so no crash loses it.
-//! `replica/updates.rs` has the rules behind this, and [`leaves_at_once`] lists the messages that
-//! do not wait for a sync.
+//! `replica/updates.rs` has the rules behind this, and [`Message::leaves_at_once`] lists the
+//! messages that do not wait for a sync.
 //!
 //! [`OpId`]: crate::kv::OpId
 //! [`coordinator`]: crate::coordinator
@@ -82,27 +84,32 @@ pub mod audit;
 mod bounds;
 #[doc(hidden)]
 pub mod encoding;
-mod gateway;
+pub mod gateway;
 mod lease;
+mod message;
 pub mod msg;
 mod obsolete;
-mod replica;
+pub mod replica;
 mod rows;
 mod script;
 #[doc(hidden)]
 pub mod snapshot;
+pub(crate) mod stores;
 mod term;
 mod timeouts;
 mod view;
 mod window;
+pub(crate) mod wire;
 
+pub use crate::compat::chain::{ChainActor, ChainState, GatewayState, Msg, ReplicaState};
+pub use crate::compat::chain::{belong, is_barrier, leaves_at_once};
 pub use crate::nested::Nested;
-pub use actor::{ChainActor, ChainState, is_barrier, leaves_at_once};
-pub use gateway::{Gateway, GatewayState};
+pub use actor::{Actor, ActorState};
+pub use gateway::Gateway;
 pub use lease::{Heartbeat, Lease};
-pub use msg::{Entry, Msg, Reads};
-pub use replica::{Cursor, Replica, ReplicaState, RetainedLog, SCAN_KEYS, Transfer};
-pub use replica::{belong, retained_bytes};
+pub use message::Message;
+pub use msg::{Entry, Reads};
+pub use replica::{Cursor, Replica, RetainedLog, SCAN_KEYS, Transfer, retained_bytes};
 pub use rows::{Key, Row};
 pub use script::{Script, ScriptState};
 pub use term::{Progress, Term};

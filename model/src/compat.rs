@@ -3,5 +3,8 @@
 //! Each adapts to the type that has replaced it, and never the reverse. No node and no built-in
 //! model uses them, which `tests/layers.rs` checks.
 
+mod adapter;
 mod busy;
+pub mod chain;
 pub mod ring;
+pub mod shaping;

@@ -1,12 +1,19 @@
 //! What other crates of this workspace need of this one. Any release may change it.
 
+pub use crate::chain::stores::with_store;
+pub use crate::chain::wire::READS_AHEAD;
+pub use crate::compat::chain::meaning;
 pub use crate::coordinator::mutants::granting_alone;
 pub use crate::ring::limits::Limits;
 pub use crate::ring::obsolete::is_obsolete_until_restart;
 pub use crate::ring::singles::{KeyStep, singles};
 pub use crate::ring::wire::GROUPS;
+pub use crate::shaping::chain::ChainShaper;
 pub use crate::shaping::ring::{RingShaper, promised_by_quorum};
+pub use crate::shaping::shaper::{Received, Shaper};
+pub use crate::shaping::turns::{Rivals, Turns};
 
+use crate::chain::Replica;
 use crate::mechanism::Mechanisms;
 use crate::ring::{Actor, ActorState, Key, MemoryRule, Message, Row};
 use crate::store::Store;
@@ -36,4 +43,9 @@ pub fn is_of_other_epoch<S: Store<Key, Row>, M: Mechanisms>(
 ) -> bool {
     let (Actor::Node(node), ActorState::Node(state)) = (actor, state) else { return false };
     node.foreign_epoch(state, msg).is_some()
+}
+
+/// Returns whether a chain's replica may be sent pages that were read ahead.
+pub fn reads_ahead<S, M>(replica: &Replica<S, M>) -> bool {
+    replica.reads_ahead
 }

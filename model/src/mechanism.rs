@@ -241,6 +241,8 @@ mechanisms! {
     FetchedKept = "each joint view erases the fetched rows",
     /// Ring: the survivors of a forced removal fetch from each other, also if no node joins them.
     SurvivorsFetch = "survivors of a forced removal fetch nothing",
+    /// A learner refuses a page that the tail read before the learner's commit index.
+    PagesFresh = "a learner takes a stale page",
 }
 
 mechanisms! {

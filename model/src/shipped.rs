@@ -48,6 +48,9 @@ pub enum Feature {
     LateRefusals,
     /// Ring: the write of an absent key waits a moment for the promises of all replicas.
     AwaitedPromises,
+    /// Chain: a tail sends pages before its learner asks, and the learner refuses stale ones. The
+    /// released [`ChainActor`](chain::ChainActor) does neither.
+    ReadAhead,
 }
 
 impl Feature {
@@ -61,6 +64,7 @@ impl Feature {
         Feature::Probes,
         Feature::Complaints,
         Feature::Backoff,
+        Feature::ReadAhead,
     ];
 
     /// The features of a ring.
@@ -87,6 +91,7 @@ impl Feature {
             Feature::Probes => "probes",
             Feature::Complaints => "complaints",
             Feature::Backoff => "backoff",
+            Feature::ReadAhead => "read-ahead",
             Feature::Riders => "one-round writes",
             Feature::Sweeps => "purges",
             Feature::Repairs => "repairs",
@@ -106,6 +111,8 @@ pub struct ChainActors<M> {
     retain_bytes: usize,
     lease_when_alone: bool,
     probes: bool,
+    reads_ahead: bool,
+    level: u32,
     machine: Option<&'static dyn Machine>,
     mechanisms: M,
 }
@@ -119,17 +126,23 @@ impl<M: Mechanisms> ChainActors<M> {
         retain_bytes: usize,
         mechanisms: M,
     ) -> Self {
-        let (lease_when_alone, probes) = (true, true);
-        let machine = None;
         ChainActors {
             timeouts,
             copies,
             retain_bytes,
-            lease_when_alone,
-            probes,
-            machine,
+            lease_when_alone: true,
+            probes: true,
+            reads_ahead: true,
+            level: 1,
+            machine: None,
             mechanisms,
         }
+    }
+
+    /// Sets the feature level with which replicas start, in place of 1. It has the same conditions
+    /// as [`chain::Message::Level`].
+    pub fn at_level(self, level: u32) -> Self {
+        ChainActors { level, ..self }
     }
 
     /// Sets the state machine with which replicas execute batches.
@@ -146,6 +159,7 @@ impl<M: Mechanisms> ChainActors<M> {
             Feature::Retention => self.retain_bytes = 0,
             Feature::LeaseWhenAlone => self.lease_when_alone = false,
             Feature::Probes => self.probes = false,
+            Feature::ReadAhead => self.reads_ahead = false,
             Feature::Complaints => self.timeouts.unheard = None,
             Feature::Backoff => {
                 (self.timeouts.resend_doublings, self.timeouts.views.doublings) = (0, 0);
@@ -171,6 +185,7 @@ impl<M: Mechanisms> ChainActors<M> {
             Feature::Retention => self.retain_bytes == 0,
             Feature::LeaseWhenAlone => !self.lease_when_alone,
             Feature::Probes => !self.probes,
+            Feature::ReadAhead => !self.reads_ahead,
             Feature::Complaints => unheard.is_none(),
             Feature::Backoff => *resend_doublings == 0 || views.doublings == 0,
             Feature::Riders
@@ -188,6 +203,7 @@ impl<M: Mechanisms> ChainActors<M> {
     pub fn replica<S: Store<chain::Key, chain::Row>>(&self) -> Replica<S, M> {
         let replica = Replica::with(self.timeouts.clone(), self.mechanisms.clone());
         let replica = replica.copies(self.copies).retaining(self.retain_bytes);
+        let replica = replica.reading_ahead(self.reads_ahead).at_level(self.level);
         let replica = if self.lease_when_alone { replica.alone_with_lease() } else { replica };
         let replica = self.machine.into_iter().fold(replica, Replica::executing);
         if self.probes { replica.probing() } else { replica }
@@ -276,7 +292,8 @@ impl<M: Mechanisms> RingActors<M> {
             | Feature::LeaseWhenAlone
             | Feature::Probes
             | Feature::Complaints
-            | Feature::Backoff => {}
+            | Feature::Backoff
+            | Feature::ReadAhead => {}
         }
         self
     }
@@ -298,7 +315,8 @@ impl<M: Mechanisms> RingActors<M> {
             | Feature::LeaseWhenAlone
             | Feature::Probes
             | Feature::Complaints
-            | Feature::Backoff => false,
+            | Feature::Backoff
+            | Feature::ReadAhead => false,
         };
         Feature::OF_RING.iter().copied().filter(is_off).collect()
     }

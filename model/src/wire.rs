@@ -97,9 +97,12 @@ macro_rules! table {
     (
         $enum:ident {$(
             $variant:ident = $bytes:ident($byte:literal), level $level:expr
-            $(, at most $bound:ident of |$it:ident| $size:expr)?;
+            $(, at most $bound:ident of |$it:ident| $size:expr)? $(, if $check:ident)?;
         )+}
         without fields {$($unit:ident = $unit_bytes:ident($unit_byte:literal);)+}
+        $(decoded as the message that has the number {
+            $twin:ident = $twin_bytes:ident($twin_byte:literal);
+        })?
     ) => {
         impl $enum {
             /// Returns the feature level from which all nodes understand the message.
@@ -107,6 +110,7 @@ macro_rules! table {
                 match self {
                     $($enum::$variant(_) => $level,)+
                     $($enum::$unit => 1,)+
+                    $($enum::$twin(_) => 1,)?
                 }
             }
 
@@ -115,13 +119,15 @@ macro_rules! table {
                 match self {
                     $($enum::$variant(it) => (stringify!($variant), Some(it)),)+
                     $($enum::$unit => (stringify!($unit), None),)+
+                    $($enum::$twin(it) => (stringify!($twin), Some(it)),)?
                 }
             }
 
-            /// Returns whether the message has no more parts than its kind may have.
+            /// Returns whether the message is within the bounds of its kind.
             pub(crate) fn is_within_bound(&self) -> bool {
                 match self {
                     $($($enum::$variant($it) => $size <= $bound,)?)+
+                    $($($enum::$variant(it) => $check(it),)?)+
                     _ => true,
                 }
             }
@@ -133,6 +139,7 @@ macro_rules! table {
                 match self {
                     $($enum::$variant(it) => Encoded($bytes($byte), it).serialize(to),)+
                     $($enum::$unit => Encoded($unit_bytes($unit_byte), &()).serialize(to),)+
+                    $($enum::$twin(it) => Encoded($twin_bytes($twin_byte), it).serialize(to),)?
                 }
             }
         }
@@ -161,6 +168,7 @@ macro_rules! table {
                 match self {
                     $($enum::$variant(it) => ($bytes($byte), it).hash(hasher),)+
                     $($enum::$unit => $unit_bytes($unit_byte).hash(hasher),)+
+                    $($enum::$twin(it) => (stringify!($twin), it).hash(hasher),)?
                 }
             }
         }

@@ -171,7 +171,7 @@ impl Entry {
         let mechanisms = lacks.mechanisms;
         let report = match &self.subject {
             Subject::Chain(setup) => {
-                let (model, fair) = setup.fair(mechanisms);
+                let (model, fair) = setup.node_fair(mechanisms);
                 let model = lacks.apply(model, lack::break_in_chain);
                 liveness::run(&model, &fair, &model.names(), options)
             }
@@ -212,7 +212,7 @@ impl Entry {
         }
         let mechanisms = Without(lacks);
         match &self.subject {
-            Subject::Chain(setup) => export(setup.fair(mechanisms)),
+            Subject::Chain(setup) => export(setup.node_fair(mechanisms)),
             Subject::Ring(setup) => export(setup.node_fair(self.traffic(setup), mechanisms)),
             Subject::Coordinators(setup) => export(setup.fair(mechanisms)),
             Subject::Membership(setup) => export(setup.fair(mechanisms)),
@@ -228,8 +228,10 @@ impl Entry {
         }
         if self.steps == Steps::Fair {
             return match &self.subject {
-                Subject::Chain(setup) => setup.fair(Without(None)).1.claims(),
-                Subject::Ring(setup) => setup.fair(Without(None)).1.claims(),
+                Subject::Chain(setup) => setup.node_fair(Without(None)).1.claims(),
+                Subject::Ring(setup) => {
+                    setup.node_fair(self.traffic(setup), Without(None)).1.claims()
+                }
                 Subject::Coordinators(setup) => setup.fair(Without(None)).1.claims(),
                 Subject::Membership(setup) => setup.fair(Without(None)).1.claims(),
                 Subject::Witnesses(setup) => setup.fair(Without(None)).1.claims(),
@@ -237,7 +239,7 @@ impl Entry {
             };
         }
         let mut claims = match &self.subject {
-            Subject::Chain(setup) => names(&setup.model(Without(None), Pruning::On)),
+            Subject::Chain(setup) => names(&setup.node_model(Without(None), Pruning::On)),
             Subject::Ring(setup) => {
                 names(&setup.node_model(self.traffic(setup), Without(None), Pruning::On))
             }

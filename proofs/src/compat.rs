@@ -2,7 +2,7 @@
 //! release still compile. New code should import the original items.
 //!
 //! Each module here is re-exported at the crate root, or merged into the top-level module of the
-//! same name. `compat/` has what the released actors of a ring need in order to be checked.
+//! same name. `compat/` has what the released actors need in order to be checked.
 //!
 //! These items of commit cd87285 have no alias. Each is followed by what replaces it.
 //!
@@ -26,6 +26,11 @@
 //! - the field `simulate::scene::Scene::under_way`: the method of that name
 //! - `invariants::pending`, `shared::Table`, `spent::alike`: nothing
 
+mod calls;
+pub(crate) mod chain_actors;
+pub(crate) mod chain_models;
+pub(crate) mod chain_world;
+mod conversions;
 pub(crate) mod ring_actors;
 pub(crate) mod ring_world;
 

@@ -82,7 +82,7 @@ fn search_orders() -> BTreeSet<Kind> {
 fn walk(protocol: Protocol, seed: u64) -> BTreeSet<Kind> {
     let (subject, rng) = (protocol.subject(seed), SeededRng::new(!seed));
     if let Subject::Chain(setup) = &subject {
-        let model = setup.model(INTACT, Pruning::Off).refining(record, INTACT);
+        let model = setup.node_model(INTACT, Pruning::Off).refining(record, INTACT);
         let mut walked = chain::walk::walked(setup, model);
         walked.invariants.clear();
         walked.run(rng);
@@ -103,7 +103,7 @@ fn walk(protocol: Protocol, seed: u64) -> BTreeSet<Kind> {
 fn search(protocol: Protocol, entry: &Entry) -> BTreeSet<Kind> {
     match (protocol, &entry.subject) {
         (Protocol::Chain, Subject::Chain(setup)) => {
-            visit(&setup.model(INTACT, Pruning::On).refining(record, INTACT), MAX_STATES);
+            visit(&setup.node_model(INTACT, Pruning::On).refining(record, INTACT), MAX_STATES);
         }
         (Protocol::Ring, Subject::Ring(setup)) => {
             let model = setup.node_model(entry.traffic(setup), INTACT, Pruning::On);

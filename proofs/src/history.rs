@@ -30,7 +30,7 @@ pub mod search;
 use crate::machine::single;
 use batches::Deliveries;
 use chainring_model::chain::msg::{Invoke, Opened, Request, Return, Scan, Scanned, Update};
-use chainring_model::chain::{Msg, Report, View};
+use chainring_model::chain::{Message, Report, View};
 use chainring_model::coordinator;
 use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal, Value};
 use linearizable::Linearizations;
@@ -571,48 +571,55 @@ impl Recorder<coordinator::MsgOf<View>> for Decisions {
     }
 }
 
-impl Recorder<Msg> for History {
+impl History {
+    /// Returns whether an actor has announced its start as a gateway.
+    pub(crate) fn is_gateway(&self, id: Id) -> bool {
+        self.seen.starts.contains_key(&id)
+    }
+}
+
+impl Recorder<Message> for History {
     fn earlier(&self) -> Vec<(Key, Op, Option<Outcome>)> {
         self.seen.earlier()
     }
 
-    fn sent(&self, Envelope { src, dst, msg }: Envelope<&Msg>) -> Option<Self> {
+    fn sent(&self, Envelope { src, msg, .. }: Envelope<&Message>) -> Option<Self> {
         match msg {
-            Msg::Invoke(Invoke { id, key, op, .. }) => Some(self.call(src, *id, key, op)),
-            // An `Update` sent to a gateway is a commit notice: in a model, a gateway acts as the
-            // commit listener.
-            Msg::Update(Update { index, entry, .. }) if self.seen.starts.contains_key(&dst) => {
+            Message::Invoke(Invoke { id, key, op, .. }) => Some(self.call(src, *id, key, op)),
+            Message::CommitNotice(Update { index, entry, .. }) => {
                 Some(self.with(|seen| seen.deliveries.note(src, *index, entry)))
             }
-            Msg::Opened(Opened { incarnation }) => Some(self.start(src, *incarnation)),
-            Msg::Views(msg) if announces_rebootstrap(msg) => self.rebootstrap(),
+            Message::Opened(Opened { incarnation }) => Some(self.start(src, *incarnation)),
+            Message::Views(msg) if announces_rebootstrap(msg) => self.rebootstrap(),
             _ => None,
         }
     }
 
-    fn received(&self, Envelope { src, dst, msg }: Envelope<&Msg>) -> Option<Self> {
+    fn received(&self, Envelope { src, dst, msg }: Envelope<&Message>) -> Option<Self> {
         match msg {
-            Msg::Request(Request { id, .. }) => self.begin(*id),
-            Msg::Return(Return { id, outcome }) => Some(self.end(dst, *id, outcome)),
-            Msg::Scan(Scan { ticket, .. }) => self.list(src, *ticket),
-            Msg::Scanned(Scanned { ticket, keys, total }) => {
+            Message::Request(Request { id, .. }) => self.begin(*id),
+            Message::Return(Return { id, outcome }) => Some(self.end(dst, *id, outcome)),
+            Message::Scan(Scan { ticket, .. }) => self.list(src, *ticket),
+            Message::Scanned(Scanned { ticket, keys, total }) => {
                 self.listed(dst, *ticket, keys, *total)
             }
-            Msg::Views(msg) if requests_rebootstrap(msg) => self.request_rebootstrap(),
+            Message::Rebootstrap(_) => self.request_rebootstrap(),
+            Message::Views(msg) if requests_rebootstrap(msg) => self.request_rebootstrap(),
             _ => None,
         }
     }
 
-    fn heeds(msg: &Msg) -> bool {
+    fn heeds(msg: &Message) -> bool {
         match msg {
-            Msg::Invoke(_)
-            | Msg::Request(_)
-            | Msg::Return(_)
-            | Msg::Opened(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_) => true,
-            Msg::Views(msg) => announces_rebootstrap(msg) || requests_rebootstrap(msg),
-            Msg::Update(Update { entry, .. }) => !entry.op.is_plain(),
+            Message::Invoke(_)
+            | Message::Request(_)
+            | Message::Return(_)
+            | Message::Opened(_)
+            | Message::Rebootstrap(_)
+            | Message::Scan(_)
+            | Message::Scanned(_) => true,
+            Message::Views(msg) => announces_rebootstrap(msg) || requests_rebootstrap(msg),
+            Message::CommitNotice(Update { entry, .. }) => !entry.op.is_plain(),
             _ => false,
         }
     }

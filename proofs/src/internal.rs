@@ -1,4 +1,5 @@
 //! What other crates of this workspace need of this one. Any release may change it.
 
 pub use crate::picture::depict::is_definite;
+pub use crate::refinement::chain::map_call as map_chain;
 pub use crate::refinement::ring::calls::map_call as map_ring;

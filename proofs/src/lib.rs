@@ -95,6 +95,7 @@ pub mod checker {
 
 /// Models of chain replication.
 pub mod chain {
+    pub(crate) mod access;
     pub mod invariants;
     pub mod liveness;
     mod model;
@@ -107,12 +108,16 @@ pub mod chain {
     #[cfg(test)]
     mod tests;
     pub(crate) mod walk;
-    pub mod world;
 
+    /// Read access to a system of a chain's released actors, for properties.
+    pub mod world {
+        pub use crate::compat::chain_world::*;
+    }
+
+    pub use access::FIRST_EPOCH;
     pub(crate) use reached::FAILOVER;
     pub use reached::Reached;
     pub use setup::{Client, CrashTargets, PermanentFaults, Retention, Setup, Stored};
-    pub use world::FIRST_EPOCH;
 
     // Aliases for compatibility with earlier releases.
     pub use setup::{Absent, Mortal, Since};

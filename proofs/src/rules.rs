@@ -60,6 +60,7 @@ const CONTROLS: &[(Rule, &str, Claim, Option<&str>)] = &[
     (Rule::BatchRecalled, "ring-batch", Claim::AtMostOnce, None),
     (Rule::RepliesOfProposal, "ring-batch-replies", Claim::Linearizable, None),
     (Rule::UnchangedChosen, "ring-batch-unchanged", Claim::Linearizable, None),
+    (Rule::PagesFresh, "grow-ahead", Claim::Agreement, None),
     (Rule::FollowerBound, "sync-full", Claim::Bounded, None),
 ];
 

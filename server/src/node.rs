@@ -52,6 +52,7 @@ mod past;
 mod placement;
 mod protocol;
 mod ring;
+mod rivals;
 mod round_trips;
 mod server_options;
 mod service;
@@ -409,7 +410,7 @@ impl<P: Operate> Running<P> {
         let watches = observe::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
         let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
         let (heartbeats, transport) = (Heartbeats::new(), Arc::<OnceLock<Transport>>::default());
-        let round_trips = round_trips::RoundTrips::new(&transport, &level);
+        let round_trips = round_trips::RoundTrips::new(&transport);
         let shaper = NodeShaper::<P>::new(&heartbeats, &activity, &round_trips, &journal);
         let driver = driver.shaped(shaper);
         #[cfg(feature = "mutants")]
@@ -456,6 +457,7 @@ impl<P: Operate> Running<P> {
             members: Arc::clone(&members),
             level,
             activity,
+            round_trips,
             registry,
             transport: Arc::clone(&transport),
             access,
@@ -470,7 +472,7 @@ impl<P: Operate> Running<P> {
         });
         let watchdog = Watchdog::new(&context, heartbeats, journal, is_led);
         actors.spawn_boxed(takeover::run(jobs, event_loop, watchdog));
-        beside.spawn_boxed(watch_clocks(Arc::clone(&context), clocks, round_trips));
+        beside.spawn_boxed(watch_clocks(Arc::clone(&context), clocks));
         let executor = start_tasks(&context, upgrade, heard.calls, &mut beside, is_led);
         actors.spawn_boxed(audit(Arc::clone(&context), &inboxes, heard.audit));
         let (server, resp, stopping) = (None, node.resp, heard.stopping);

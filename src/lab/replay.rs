@@ -1,10 +1,10 @@
 //! Replays nodes' traces, and checks each step against the specifications.
 
 use chainring::config;
-use chainring::node::trace::{self, ChainNode, Replayed, RingRole, Watcher};
+use chainring::node::trace::{self, ChainRole, Replayed, RingRole, Watcher};
 use chainring_proofs::coverage::{self, Classified, Kind};
 use chainring_proofs::internal::map_ring;
-use chainring_proofs::refinement::{self, Call, Event, Mapping, Tally};
+use chainring_proofs::refinement::{Call, Event, Mapping, Tally};
 use chainring_proofs::walk::Protocol;
 use chainring_runtime::driver::{self, Step};
 use stateright::actor::{Actor, Id};
@@ -45,7 +45,7 @@ fn check(files: &[PathBuf]) -> Result<(Replayed, Found), String> {
 /// The actors of the traces, each with the id of its node.
 #[derive(Default)]
 struct Check {
-    chain: HashMap<Id, (u32, ChainNode)>,
+    chain: HashMap<Id, (u32, ChainRole)>,
     ring: HashMap<Id, (u32, RingRole)>,
     found: Found,
 }
@@ -92,14 +92,14 @@ impl Found {
     }
 }
 
-impl Watcher<ChainNode> for Check {
-    fn starts(&mut self, node: u32, id: Id, actor: &ChainNode) {
+impl Watcher<ChainRole> for Check {
+    fn starts(&mut self, node: u32, id: Id, actor: &ChainRole) {
         self.chain.insert(id, (node, actor.clone()));
     }
 
-    fn sees(&mut self, step: &Step<'_, ChainNode>, before: &<ChainNode as Actor>::State) {
+    fn sees(&mut self, step: &Step<'_, ChainRole>, before: &<ChainRole as Actor>::State) {
         self.found.check(&self.chain[&step.id], step, before, |call, steps| {
-            refinement::chain::map(call, Some(trace::CHAIN_MACHINE), steps)
+            chainring_proofs::internal::map_chain(call, Some(trace::CHAIN_MACHINE), steps)
         });
     }
 }

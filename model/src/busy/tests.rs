@@ -1,7 +1,7 @@
 use super::*;
 use crate::chain::Report;
 use crate::chain::msg::Invoke;
-use crate::chain::{ChainActor, Entry, Gateway, Key, Msg, Nested, Reads, Replica, Row, Timeouts};
+use crate::chain::{Actor, Entry, Gateway, Key, Message, Nested, Reads, Replica, Row, Timeouts};
 use crate::coordinator::Coordinator;
 use crate::coordinator::Timer::{Drive, Expire, Suspect};
 use crate::kv::{Op, OpId};
@@ -31,8 +31,9 @@ fn heard(replica: usize, millis: u64) -> Heard {
 }
 
 /// Returns which of the replicas 0 to 4 postpone a timer on the node of replica `own`.
-fn postponed_by(own: usize, state: &ChainState<Disk>, timer: Timer) -> Vec<usize> {
-    let until = |busy| policy(own).postpone_in_chain(&heard(busy, 5), state, timer, ms(0)..ms(9));
+fn postponed_by(own: usize, state: &ActorState<Disk>, timer: Timer) -> Vec<usize> {
+    let until =
+        |busy| policy(own).postpone_chain_timer(&heard(busy, 5), state, timer, ms(0)..ms(9));
     let replicas: Vec<_> = (0..5).filter(|busy| until(*busy).is_some()).collect();
     assert!(replicas.is_empty() || may_postpone_in_chain(timer));
     replicas
@@ -43,17 +44,20 @@ fn write(bytes: usize) -> Entry {
     Entry { id, key: "".into(), op: Op::Put(vec![0; bytes].into()) }
 }
 
-fn coordinator() -> Solo<ChainActor<Disk>> {
+fn coordinator() -> Solo<Actor<Disk>> {
     let mut store = Nested(Disk::default());
     Coordinator::init(&mut store, view());
-    Solo::start(ChainActor::Coordinator(Coordinator::new(vec![], Default::default())), 8, store.0)
+    Solo::start(Actor::Coordinator(Coordinator::new(vec![], Default::default())), 8, store.0)
 }
 
 #[test]
 fn a_node_is_busy_from_the_interval_up_to_the_bound_and_says_so_from_level_2() {
     let is_busy = [49, 50, 1000, 1001].map(|elapsed| policy(0).message(ms(elapsed)).is_some());
     assert_eq!(is_busy, [false, true, true, false]);
-    assert_eq!([1, 2].map(|level| Extension::Busy.at_level::<Msg>(level).is_some()), [false, true]);
+    assert_eq!(
+        [1, 2].map(|level| Extension::Busy.at_level::<Message>(level).is_some()),
+        [false, true]
+    );
 }
 
 #[test]
@@ -61,7 +65,7 @@ fn a_timer_starts_again_up_to_the_bound() {
     let (state, timer) = (coordinator().state, Timer::Views(Suspect(0.into())));
     for (set, busy, until) in [(100, 350, 650), (390, 395, 595), (100, 1300, 1400)] {
         let set = ms(set)..ms(400);
-        let postponed = policy(0).postpone_in_chain(&heard(0, busy), &state, timer, set);
+        let postponed = policy(0).postpone_chain_timer(&heard(0, busy), &state, timer, set);
         assert_eq!(postponed, Some(ms(until)));
     }
 }
@@ -77,7 +81,7 @@ fn only_a_suspicion_that_falls_due_in_a_stall_waits_for_its_end() {
         (Expire(1.into()), 600, None),
     ] {
         let set = ms(0)..ms(due);
-        let postponed = policy(0).postpone_in_chain(&heard, &state, Timer::Views(timer), set);
+        let postponed = policy(0).postpone_chain_timer(&heard, &state, Timer::Views(timer), set);
         assert_eq!(postponed, until.map(ms), "{timer:?}");
     }
 }
@@ -94,7 +98,7 @@ fn a_coordinator_waits_for_busy_members_only_and_finishes_its_ballot() {
     assert_eq!(postponed_by(0, &this.state, drive), [1]);
     this.fires(drive);
     assert!(postponed_by(0, &this.state, drive).is_empty());
-    let ChainState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
+    let ActorState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
     state.accepted = state.proposal.take().map(|proposal| (proposal.ballot, view()));
     assert!(postponed_by(0, &this.state, drive).is_empty(), "that view may be decided");
     let mut this = coordinator();
@@ -118,9 +122,9 @@ fn a_replica_waits_for_a_silent_neighbour_and_before_it_resends_much() {
         let mut store = Disk::default();
         Replica::init(&mut store, view());
         store.put(Key::Log(1), Row::Entry(write(bytes)));
-        let replica = ChainActor::Replica(Replica::new(Timeouts::default()));
+        let replica = Actor::Replica(Replica::new(Timeouts::default()));
         let mut state = Solo::start(replica, own, store).state;
-        let ChainState::Replica(replica) = &mut state else { panic!("it has a store") };
+        let ActorState::Replica(replica) = &mut state else { panic!("it has a store") };
         replica.unheard = unheard;
         assert_eq!(postponed_by(own, &state, timer), expected, "{timer:?} of {own}");
     }
@@ -134,11 +138,11 @@ fn a_resend_waits_long_only_for_its_receiver() {
         let mut store = Disk::default();
         Replica::init(&mut store, view());
         store.put(Key::Log(1), Row::Entry(write(CHEAP_BYTES + 1)));
-        let replica = ChainActor::Replica(Replica::new(Timeouts::default()));
+        let replica = Actor::Replica(Replica::new(Timeouts::default()));
         let (state, mut heard) = (Solo::start(replica, own, store).state, heard(0, 3000));
         heard.on_busy((own + 1).into(), ms(receiver_busy));
         let policy = Policy { bound: ms(9000), ..policy(own) };
-        let postponed = policy.postpone_in_chain(&heard, &state, Timer::Resend, ms(10)..ms(20));
+        let postponed = policy.postpone_chain_timer(&heard, &state, Timer::Resend, ms(10)..ms(20));
         assert_eq!(postponed, Some(ms(until)));
     }
 }
@@ -154,9 +158,9 @@ fn a_gateway_waits_for_its_chain_and_its_own_node() {
         let mut store = Disk::default();
         Gateway::init(&mut store);
         let gateway = Gateway::new(6.into(), None, view(), Timeouts::default()).copies(copies);
-        let mut gateway = Solo::start(ChainActor::Gateway(gateway), 5, store);
+        let mut gateway = Solo::start(Actor::Gateway(gateway), 5, store);
         let Entry { id, key, op } = write(bytes);
-        gateway.hears(6, Msg::Invoke(Invoke { id, key, op, reads: Reads::Any }));
+        gateway.hears(6, Message::Invoke(Invoke { id, key, op, reads: Reads::Any }));
         assert_eq!(postponed_by(4, &gateway.state, timer), expected, "{timer:?}");
     }
 }
@@ -197,14 +201,16 @@ fn a_backlog_postpones_only_the_requests_that_may_wait_in_it() {
         let mut store = Disk::default();
         Gateway::init(&mut store);
         let gateway = Gateway::new(6.into(), None, view(), Timeouts::default());
-        let mut gateway = Solo::start(ChainActor::Gateway(gateway), 5, store);
-        gateway
-            .hears(6, Msg::Invoke(Invoke { id: large.id, key: "".into(), op, reads: Reads::Any }));
+        let mut gateway = Solo::start(Actor::Gateway(gateway), 5, store);
+        gateway.hears(
+            6,
+            Message::Invoke(Invoke { id: large.id, key: "".into(), op, reads: Reads::Any }),
+        );
         let postpones = |replica: &usize| {
             let mut heard = Heard::default();
             heard.on_message((*replica).into(), &Extension::Backlog, ms(5));
             assert_eq!(heard.latest((*replica).into()), None);
-            policy(4).postpone_in_chain(&heard, &gateway.state, timer, ms(0)..ms(9))
+            policy(4).postpone_chain_timer(&heard, &gateway.state, timer, ms(0)..ms(9))
                 == Some(ms(205))
         };
         assert_eq!(Vec::from_iter((0..5).filter(postpones)), expected, "{timer:?}");
@@ -218,27 +224,34 @@ fn a_backlog_postpones_only_the_requests_that_may_wait_in_it() {
 #[test]
 fn a_sole_coordinator_ignores_only_the_heartbeats_of_a_reported_member() {
     let heartbeat = coordinator::msg::Heartbeat { boot: 1, n: 1, epoch: 1 };
-    let heartbeat = Msg::Views(coordinator::Msg::Heartbeat(heartbeat));
-    let silent = Msg::Views(coordinator::Msg::Report(Report::Silent { epoch: 1 }));
-    let ignored = |state: &_, msg| [0, 1].map(|src| policy(0).ignores(state, src.into(), msg));
+    let heartbeat = Message::Views(coordinator::Msg::Heartbeat(heartbeat));
+    let silent = Message::Views(coordinator::Msg::Report(Report::Silent { epoch: 1 }));
+    let ignored = |state: &_, msg| {
+        [0, 1].map(|src| {
+            policy(0).ignores(&ActorState::clone(state).into(), src.into(), &released(msg))
+        })
+    };
+    fn released(msg: &Message) -> crate::chain::Msg {
+        msg.clone().try_into().unwrap()
+    }
     let mut this = coordinator();
-    let ChainState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
+    let ActorState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
     state.decided.coordinators.truncate(1);
     state.reports.insert(1.into(), Report::Silent { epoch: 1 });
     assert_eq!(ignored(&this.state, &heartbeat), [false; 2], "nothing is proposed");
-    let ChainState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
+    let ActorState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
     state.reports.clear();
     this.hears(0, silent.clone());
     assert_eq!(
         [&heartbeat, &silent].map(|msg| ignored(&this.state, msg)),
         [[false, true], [false; 2]]
     );
-    let ChainState::Coordinator(state) = &this.state else { panic!("it has a store") };
+    let ActorState::Coordinator(state) = &this.state else { panic!("it has a store") };
     let mut others = [(); 3].map(|()| state.clone());
     others[0].decided.coordinators.push(9.into());
     others[1].reports.insert(0.into(), Report::Join);
     others[2].reports.clear();
-    for state in others.map(ChainState::Coordinator) {
+    for state in others.map(ActorState::Coordinator) {
         assert_eq!(ignored(&state, &heartbeat), [false; 2]);
     }
 }

@@ -9,7 +9,7 @@
 //! 2. They [answer](Msg::Answer) for the same commit index. A member that has committed further
 //!    omits the buckets that later entries have touched.
 //! 3. If a majority of the members agrees on a different digest for some bucket, this member is
-//!    [outvoted](Finding::Outvoted), and is told to [`resync`].
+//!    [outvoted](Finding::Outvoted), and gets [`DataDiverged`](super::Message::DataDiverged).
 //! 4. If digests differ and none has a majority, as with two members, no member can tell which is
 //!    right. That is [disputed](Finding::Disputed), and reported to the operator.
 //!
@@ -20,18 +20,12 @@
 //! An auditor checks only its own member, and persists nothing: after a restart it detects the same
 //! divergence again.
 
-use super::encoding::Message;
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Actor, Id, Out};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the message that tells a member that its data differed from the majority's in `epoch`.
-/// Send it with the member's own id as the sender. The member then stops serving, leaves the chain,
-/// and rejoins with a full copy.
-pub fn resync(epoch: u64) -> super::Msg {
-    Message::DataDiverged { epoch }.encode()
-}
+pub use crate::compat::chain::resync;
 
 /// A message to an auditor.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]

@@ -1,9 +1,9 @@
 //! Validation of a chain's incoming messages.
 //!
-//! Actors drop messages with oversized keys or values, unordered pages of rows, empty views or
-//! absurdly large indexes. Handlers may rely on these checks.
+//! `chain/wire.rs` gives each message its check. Actors drop those with oversized keys or values,
+//! unordered pages of rows, empty views or absurdly large indexes. Handlers may rely on that.
 
-use super::{Key, Msg, Row};
+use super::{Key, Row, View};
 use crate::chain::msg::{Changes, Fetch, Redirect, Request, Rows, Scan, ScanFor, Update};
 use crate::coordinator;
 use crate::coordinator::msg::Install;
@@ -12,40 +12,39 @@ use crate::kv::{self, Op, Refusal};
 /// Exclusive limit for received log indexes, so that adding to them cannot overflow.
 const BEYOND: u64 = u64::MAX / 2;
 
-/// Returns whether a message is well formed, so that a correct actor could have sent it.
-pub(super) fn is_believable(msg: &Msg) -> bool {
-    match msg {
-        Msg::Request(Request { key, op, .. }) => check_request(key, op).is_ok(),
-        Msg::Update(Update { entry, .. }) => match entry.op.effects() {
-            Some(effects) => entry.key.is_empty() && effects.fits(),
-            None => entry.op.check(&entry.key).is_ok(),
-        },
-        Msg::Scan(Scan { after, .. }) | Msg::ScanFor(ScanFor { after, .. }) => {
-            after.iter().all(fits)
-        }
-        Msg::Fetch(Fetch { after, .. }) => after.iter().all(is_transferable),
-        Msg::Rows(rows) => is_part(rows),
-        Msg::Changes(Changes { changes, .. }) => {
-            !changes.is_empty() && changes.iter().flatten().all(is_change)
-        }
-        Msg::Redirect(Redirect { view })
-        | Msg::Views(coordinator::Msg::Install(Install { view })) => !view.chain.is_empty(),
-        // A gateway answers an oversized `Invoke` with a refusal. The numbers in the other messages
-        // are only compared, so they cannot overflow.
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Reply(_)
-        | Msg::Missing(_)
-        | Msg::Unsure(_)
-        | Msg::Ack(_)
-        | Msg::Scanned(_)
-        | Msg::Caught(_)
-        | Msg::Views(_)
-        | Msg::Resume(_)
-        | Msg::Resumed(_)
-        | Msg::Durable(_) => true,
+pub(super) fn is_request(request: &Request) -> bool {
+    check_request(&request.key, &request.op).is_ok()
+}
+
+pub(super) fn is_update(Update { entry, .. }: &Update) -> bool {
+    match entry.op.effects() {
+        Some(effects) => entry.key.is_empty() && effects.fits(),
+        None => entry.op.check(&entry.key).is_ok(),
     }
+}
+
+pub(super) fn is_scan(scan: &Scan) -> bool {
+    scan.after.iter().all(fits)
+}
+
+pub(super) fn is_scan_for(scan: &ScanFor) -> bool {
+    scan.after.iter().all(fits)
+}
+
+pub(super) fn is_fetch(fetch: &Fetch) -> bool {
+    fetch.after.iter().all(is_transferable)
+}
+
+pub(super) fn is_changes(Changes { changes, .. }: &Changes) -> bool {
+    !changes.is_empty() && changes.iter().flatten().all(is_change)
+}
+
+pub(super) fn has_members(redirect: &Redirect) -> bool {
+    !redirect.view.chain.is_empty()
+}
+
+pub(super) fn is_view_message(msg: &coordinator::MsgOf<View>) -> bool {
+    !matches!(msg, coordinator::Msg::Install(Install { view }) if view.chain.is_empty())
 }
 
 /// Returns an error if an operation or a batch exceeds the size limits.
@@ -78,7 +77,7 @@ fn is_transferable(key: &Key) -> bool {
 
 /// Returns whether a state-transfer page is well formed. It may hold only deduplication and data
 /// rows, in ascending order after the key `after`. Only the last page may be empty.
-fn is_part(Rows { after, rows, last, committed, .. }: &Rows) -> bool {
+pub(super) fn is_part(Rows { after, rows, last, committed, .. }: &Rows) -> bool {
     let keys = || after.iter().chain(rows.iter().map(|(key, _)| key));
     keys().all(|key| is_transferable(key) && !matches!(key, Key::Tombstone(_)))
         && keys().is_sorted_by(|one, next| one < next)
@@ -100,7 +99,7 @@ fn is_change((key, row): &(Key, Row)) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::{Entry, Reads, Term, View};
+    use crate::chain::{Entry, Message, Reads, Term};
     use crate::kv::{Batch, Effects, LARGE_BATCH_BYTES, MAX_KEY_BYTES, OpId, Outcome};
     use stateright::actor::Id;
 
@@ -116,15 +115,15 @@ mod tests {
             let entry = Entry { id, key: key(length), op: Op::Delete };
             let touched = (Key::Log(1), Row::Touched { id, key: key(length) });
             [
-                Msg::Request(Request { id, key: key(length), op, reads }),
-                Msg::Update(Update { term: Term::default(), index: 1, entry }),
-                Msg::Scan(Scan { ticket: 1, after: Some(key(length)), limit: 1 }),
-                Msg::Fetch(Fetch { since: 1, after: Some(Key::Data(key(length))) }),
-                Msg::Changes(Changes { since: 1, from: 1, changes: vec![vec![touched]] }),
+                Message::Request(Request { id, key: key(length), op, reads }),
+                Message::Update(Update { term: Term::default(), index: 1, entry }),
+                Message::Scan(Scan { ticket: 1, after: Some(key(length)), limit: 1 }),
+                Message::Fetch(Fetch { since: 1, after: Some(Key::Data(key(length))) }),
+                Message::Changes(Changes { since: 1, from: 1, changes: vec![vec![touched]] }),
             ]
         };
-        assert!(of(MAX_KEY_BYTES).iter().all(is_believable));
-        assert!(!of(MAX_KEY_BYTES + 1).iter().any(is_believable));
+        assert!(of(MAX_KEY_BYTES).iter().all(Message::is_within_bound));
+        assert!(!of(MAX_KEY_BYTES + 1).iter().any(Message::is_within_bound));
     }
 
     #[test]
@@ -137,7 +136,13 @@ mod tests {
         let part = |after: Option<&str>, rows: &[(Key, Row)], last, committed| {
             let after = after.map(|name| Key::Data(name.into()));
             let rows = rows.to_vec();
-            is_believable(&Msg::Rows(Rows { since: 1, after, rows, last, committed }))
+            Message::is_within_bound(&Message::Rows(Rows {
+                since: 1,
+                after,
+                rows,
+                last,
+                committed,
+            }))
         };
         assert!(part(None, &[lane.clone(), data("a"), data("b")], false, 1));
         assert!(part(Some("a"), &[data("b")], false, 1) && part(Some("a"), &[], true, 1));
@@ -154,8 +159,11 @@ mod tests {
 
     #[test]
     fn a_view_has_a_member() {
-        let redirect = |chain| Msg::Redirect(Redirect { view: View::new(1, chain) });
-        assert!(is_believable(&redirect(vec![Id::from(0)])) && !is_believable(&redirect(vec![])));
+        let redirect = |chain| Message::Redirect(Redirect { view: View::new(1, chain) });
+        assert!(
+            Message::is_within_bound(&redirect(vec![Id::from(0)]))
+                && !Message::is_within_bound(&redirect(vec![]))
+        );
     }
 
     #[test]
@@ -165,11 +173,11 @@ mod tests {
             let entry = Entry { id, key: key(length), op: op.clone() };
             let own = (Key::Log(1), Row::Entry(entry.clone()));
             [
-                Msg::Request(Request { id, key: key(length), op, reads: Reads::Any }),
-                Msg::Update(Update { term: Term::default(), index: 1, entry }),
-                Msg::Changes(Changes { since: 1, from: 1, changes: vec![vec![own]] }),
+                Message::Request(Request { id, key: key(length), op, reads: Reads::Any }),
+                Message::Update(Update { term: Term::default(), index: 1, entry }),
+                Message::Changes(Changes { since: 1, from: 1, changes: vec![vec![own]] }),
             ]
-            .map(|msg| is_believable(&msg))
+            .map(|msg| Message::is_within_bound(&msg))
         };
         let batch = |bytes| Op::of_batch(Batch::reading(kv::batch::tests::values_of(bytes)));
         let effects = |length| Op::of_effects(Effects::new(vec![(key(length), None)], 0, vec![]));

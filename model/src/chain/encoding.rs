@@ -1,19 +1,13 @@
-//! Translates between a chain's wire and storage enums, which are frozen for compatibility, and
-//! internal enums that have one variant per meaning.
+//! Decodes the values of [`Report`], [`Key`] and [`Row`] that have a second meaning.
 //!
-//! [`Msg`], [`Report`], [`Key`] and [`Row`] fix the bytes on the wire and on disk. Several of their
-//! variants have more than one meaning, and only this module tells those apart. Handlers match on
-//! [`Message`] and `Reported`. How a batch fits into an [`Op`](crate::kv::Op) is the same for
-//! both protocols, and is in `kv/batch.rs`.
+//! These enums fix the bytes on the wire and on disk, and cannot grow. Only this module tells the
+//! meanings apart. How a batch fits into an [`Op`](crate::kv::Op) is the same for both protocols,
+//! and is in `kv/batch.rs`.
 
-use super::msg::{
-    Ack, Caught, Changes, Durable, Fetch, Missing, Request, Resume, Resumed, Rows, Scan, ScanFor,
-    Unsure, Update,
-};
-use super::{Cursor, Entry, Key, Msg, Report, Row, Term, Transfer, View};
+use super::{Cursor, Key, Report, Row, Term, Transfer};
+pub use crate::compat::chain::encoding::{Message, is_synced, route};
 use crate::coordinator;
-use crate::coordinator::msg::{Install, Lease};
-use crate::encoding::{CHANGE_COORDINATORS, Route, prints_decoded};
+use crate::encoding::{CHANGE_COORDINATORS, prints_decoded};
 use crate::store::Store;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
@@ -31,7 +25,7 @@ pub const REBOOTSTRAPPED: Option<u32> = Some(0);
 const FINAL_BOOT: u32 = u32::MAX;
 
 /// The sentinel epoch that turns a `Silent` report into a request that a replica leave its chain.
-const LEAVE_EPOCH: u64 = u64::MAX;
+pub(crate) const LEAVE_EPOCH: u64 = u64::MAX;
 
 /// The store key that marks a replica as leaving its chain. It reuses the coordinator's vote key,
 /// which is otherwise unused in a replica's store.
@@ -41,176 +35,12 @@ const LEAVING: Key = Key::Views(coordinator::Key::Vote);
 /// at 1.
 const CONSISTENT_AT: Key = Key::Log(0);
 
-/// A decoded [`Msg`], with one variant per meaning. An undocumented variant corresponds to the
-/// `Msg` variant of the same name.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Message {
-    /// A batch of commands that change nothing.
-    ReadBatch(Request),
-    /// A batch of commands that may write.
-    WriteBatch(Request),
-    /// A read of one key.
-    Read(Request),
-    /// A write of one key.
-    Write(Request),
-    /// An entry for the successor's log.
-    Update(Update),
-    /// The replica's own disk has the log up to `index`.
-    Synced {
-        term: Term,
-        index: u64,
-    },
-    /// The disks of all members before the receiver have the log up to an index.
-    Durable(Durable),
-    Ack(Ack),
-    Missing(Missing),
-    /// A replica tells its node that it has committed a batch.
-    CommitNotice {
-        term: Term,
-        index: u64,
-        entry: Entry,
-    },
-    /// A request for the receiver's commit index. The sender is unsure which of its log entries are
-    /// committed, or is checking whether its own disk was rolled back.
-    CommitQuery {
-        epoch: u64,
-    },
-    /// A member tells the head how far it has committed, and in which term.
-    Committed {
-        term: Term,
-        index: u64,
-    },
-    Fetch(Fetch),
-    Rows(Rows),
-    Caught(Caught),
-    Changes(Changes),
-    Resume(Resume),
-    Resumed(Resumed),
-    /// The audit has found that this replica's data differs from that of a majority.
-    DataDiverged {
-        epoch: u64,
-    },
-    Install(Install<View>),
-    Lease(Lease),
-    /// An operator tells the replica to join its chain, or to stay in it.
-    Join,
-    /// An operator tells the replica to leave its chain.
-    Leave,
-    /// An operator asks to re-bootstrap the chain from this replica's data.
-    Rebootstrap {
-        epoch: u64,
-    },
-    Scan(Scan),
-    ScanFor(ScanFor),
-    /// A message for a gateway, a client or a coordinator.
-    Other(Msg),
-}
-
-/// Classifies a message by its receiver: the sender itself, the head of `view`, or another replica.
-#[inline]
-pub fn route(src: Id, dst: Id, view: &View) -> Route {
-    if src == dst {
-        Route::ToSelf
-    } else if view.head() == Some(dst) {
-        Route::ToHead
-    } else {
-        Route::ToPeer
-    }
-}
-
-/// Returns whether a message is [`Message::Synced`], without decoding it.
-#[inline]
-pub fn is_synced(src: Id, dst: Id, msg: &Msg) -> bool {
-    src == dst && matches!(msg, Msg::Durable(_))
-}
-
-impl Message {
-    /// Decodes `msg`, whose meaning may depend on its sender and receiver (`route`).
-    #[inline]
-    pub fn decode(msg: Msg, route: Route) -> Self {
-        match msg {
-            Msg::Request(request) => match (request.op.batch(), request.op.is_read()) {
-                (Some(_), true) => Self::ReadBatch(request),
-                (Some(_), false) => Self::WriteBatch(request),
-                (None, true) => Self::Read(request),
-                (None, false) => Self::Write(request),
-            },
-            Msg::Update(Update { term, index, entry }) if route == Route::ToClient => {
-                Self::CommitNotice { term, index, entry }
-            }
-            Msg::Update(update) => Self::Update(update),
-            Msg::Durable(durable @ Durable { term, index }) => match route {
-                Route::ToSelf => Self::Synced { term, index },
-                Route::ToHead => Self::Committed { term, index },
-                Route::ToClient | Route::ToPeer => Self::Durable(durable),
-            },
-            Msg::Ack(ack) => Self::Ack(ack),
-            Msg::Missing(missing) => Self::Missing(missing),
-            Msg::Unsure(Unsure { epoch }) => Self::CommitQuery { epoch },
-            Msg::Fetch(fetch) => Self::Fetch(fetch),
-            Msg::Rows(rows) => Self::Rows(rows),
-            Msg::Caught(caught) => Self::Caught(caught),
-            Msg::Changes(changes) => Self::Changes(changes),
-            Msg::Resume(resume) => Self::Resume(resume),
-            Msg::Resumed(Resumed { since, .. }) if route == Route::ToSelf => {
-                Self::DataDiverged { epoch: since }
-            }
-            Msg::Resumed(resumed) => Self::Resumed(resumed),
-            Msg::Views(coordinator::Msg::Install(install)) => Self::Install(install),
-            Msg::Views(coordinator::Msg::Lease(lease)) => Self::Lease(lease),
-            Msg::Views(coordinator::Msg::Report(ref report)) => match Reported::decode(report) {
-                Reported::Join => Self::Join,
-                Reported::Leave => Self::Leave,
-                Reported::Rebootstrap { epoch } => Self::Rebootstrap { epoch },
-                _ => Self::Other(msg),
-            },
-            Msg::Scan(scan) => Self::Scan(scan),
-            Msg::ScanFor(scan) => Self::ScanFor(scan),
-            _ => Self::Other(msg),
-        }
-    }
-
-    /// Encodes this message for the wire. It decodes to the same variant only if it travels between
-    /// the sender and receiver that the variant documents.
-    #[inline]
-    pub fn encode(self) -> Msg {
-        let report = |report| Msg::Views(coordinator::Msg::Report(report));
-        match self {
-            Self::ReadBatch(request) | Self::WriteBatch(request) => Msg::Request(request),
-            Self::Read(request) | Self::Write(request) => Msg::Request(request),
-            Self::Update(update) => Msg::Update(update),
-            Self::Synced { term, index } => Msg::Durable(Durable { term, index }),
-            Self::Durable(durable) => Msg::Durable(durable),
-            Self::Ack(ack) => Msg::Ack(ack),
-            Self::Missing(missing) => Msg::Missing(missing),
-            Self::CommitNotice { term, index, entry } => Msg::Update(Update { term, index, entry }),
-            Self::CommitQuery { epoch } => Msg::Unsure(Unsure { epoch }),
-            Self::Committed { term, index } => Msg::Durable(Durable { term, index }),
-            Self::Fetch(fetch) => Msg::Fetch(fetch),
-            Self::Rows(rows) => Msg::Rows(rows),
-            Self::Caught(caught) => Msg::Caught(caught),
-            Self::Changes(changes) => Msg::Changes(changes),
-            Self::Resume(resume) => Msg::Resume(resume),
-            Self::Resumed(resumed) => Msg::Resumed(resumed),
-            Self::DataDiverged { epoch } => Msg::Resumed(Resumed { since: epoch, goes_on: false }),
-            Self::Install(install) => Msg::Views(coordinator::Msg::Install(install)),
-            Self::Lease(lease) => Msg::Views(coordinator::Msg::Lease(lease)),
-            Self::Join => report(Report::Join),
-            Self::Leave => report(Report::Silent { epoch: LEAVE_EPOCH }),
-            Self::Rebootstrap { epoch } => report(Report::BeginAnew { epoch }),
-            Self::Scan(scan) => Msg::Scan(scan),
-            Self::ScanFor(scan) => Msg::ScanFor(scan),
-            Self::Other(msg) => msg,
-        }
-    }
-}
-
 /// A decoded [`Report`], with one variant per meaning. An undocumented variant corresponds to the
 /// `Report` variant of the same name.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Reported<'a> {
+pub(crate) enum Reported<'a> {
     Join,
-    /// See [`Message::Leave`].
+    /// An operator of an earlier release tells a replica to leave.
     Leave,
     Ready {
         since: u64,
@@ -235,7 +65,7 @@ pub(super) enum Reported<'a> {
 }
 
 impl<'a> Reported<'a> {
-    pub(super) fn decode(report: &'a Report) -> Self {
+    pub(crate) fn decode(report: &'a Report) -> Self {
         match *report {
             Report::Join => Self::Join,
             Report::Ready { since } => Self::Ready { since },

@@ -16,13 +16,13 @@
 //! - **Copies.** While its view has fewer members than `min-copies`, a gateway holds writes back,
 //!   because the head would not accept them. A write that is still unsent at its deadline has not
 //!   happened, and is reported as *unavailable*.
-//! - **Clients** learn the incarnation from [`Msg::Opened`], and put it in their operations' ids. A
-//!   duplicate [`Msg::Invoke`], or one of an earlier incarnation, is ignored.
+//! - **Clients** learn the incarnation from [`Message::Opened`], and put it in their operations' ids. A
+//!   duplicate [`Message::Invoke`], or one of an earlier incarnation, is ignored.
 
 mod mutants;
 
-use super::bounds::{check_request, is_believable};
-use super::{ChainActor, ChainState, Key, Msg, Reads, Row, Timeouts, Timer, View};
+use super::bounds::check_request;
+use super::{Actor, ActorState, Key, Message, Reads, Row, Timeouts, Timer, View};
 use crate::chain::msg::{Invoke, Opened, Redirect, Reply, Request, Return};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
@@ -35,7 +35,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 
-/// The configuration of a gateway actor. Its state is a [`GatewayState`].
+/// The configuration of a gateway actor. Its state is a [`State`].
 #[derive(Clone, Debug)]
 pub struct Gateway<S, M = Intact> {
     client: Id,
@@ -52,7 +52,8 @@ impl_keeps!(Gateway<S, M>);
 
 /// The state of a chain's gateway.
 #[derive(Clone, Debug, Hash, PartialEq)]
-pub struct GatewayState<S> {
+#[non_exhaustive]
+pub struct State<S> {
     /// Durable state: the incarnation and the view. Invariant: equal to what was last saved, after
     /// every handler.
     pub store: S,
@@ -130,18 +131,18 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     pub(super) fn on_start(
         &self,
         storage: &Option<S>,
-        out: &mut Out<ChainActor<S, M>>,
-    ) -> ChainState<S> {
+        out: &mut Out<Actor<S, M>>,
+    ) -> ActorState<S> {
         let Some(mut store) = storage.clone() else {
-            return ChainState::Stopped;
+            return ActorState::Stopped;
         };
         let Some(Row::Incarnation(started)) = store.get(&Key::Started) else {
-            return ChainState::Stopped;
+            return ActorState::Stopped;
         };
         let incarnation = if self.keeps(Mechanism::IncarnationGrows) { started + 1 } else { 1 };
         store.put(Key::Started, Row::Incarnation(incarnation));
         out.save(store.clone());
-        out.send(self.client, Msg::Opened(Opened { incarnation }));
+        out.send(self.client, Message::Opened(Opened { incarnation }));
         let view = match store.get(&Key::View) {
             Some(Row::View(view)) if view.epoch > self.view.epoch => view,
             _ => self.view.clone(),
@@ -149,59 +150,41 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         if !view.coordinators.is_empty() {
             out.set_timer(Timer::Follow, self.timeouts.follow.clone());
         }
-        ChainState::Gateway(GatewayState { store, incarnation, view, lanes: BTreeMap::new() })
+        ActorState::Gateway(State { store, incarnation, view, lanes: BTreeMap::new() })
     }
 
     pub(super) fn on_msg(
         &self,
         id: Id,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, State<S>>,
         src: Id,
-        msg: Msg,
-        out: &mut Out<ChainActor<S, M>>,
+        msg: Message,
+        out: &mut Out<Actor<S, M>>,
     ) {
-        if !is_believable(&msg) {
+        if !msg.is_within_bound() {
             return;
         }
         match msg {
-            Msg::Invoke(invoke) => {
+            Message::Invoke(invoke) => {
                 if src == self.client && invoke.id.gateway == id {
                     self.on_invoke(state, invoke, out);
                 }
             }
-            Msg::Reply(reply) => self.on_reply(state, reply, out),
-            Msg::Redirect(Redirect { view })
-            | Msg::Views(coordinator::Msg::Install(Install { view })) => {
+            Message::Reply(reply) => self.on_reply(state, reply, out),
+            Message::Redirect(Redirect { view })
+            | Message::Views(coordinator::Msg::Install(Install { view })) => {
                 self.on_view(id, state, view, out)
             }
-            // Not for gateways.
-            Msg::Opened(_)
-            | Msg::Views(_)
-            | Msg::Return(_)
-            | Msg::Request(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::ScanFor(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_)
-            | Msg::Durable(_) => {}
+            _ => {} // not for gateways
         }
     }
 
     /// Starts a client's operation, or refuses it if it exceeds the limits.
     fn on_invoke(
         &self,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, State<S>>,
         Invoke { id, key, op, reads }: Invoke,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if !state.takes(&id) {
             return;
@@ -214,7 +197,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         state.to_mut().lanes.insert(id.lane, RequestSlot { seq, pending, sent });
         if let Some(refusal) = refused {
             let outcome = Outcome::Refused(refusal);
-            return out.send(self.client, Msg::Return(Return { id, outcome }));
+            return out.send(self.client, Message::Return(Return { id, outcome }));
         }
         self.request(target, id, (key, op, reads), out);
         if let Some(deadline) = self.timeouts.deadline {
@@ -225,9 +208,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Passes a replica's reply to the client. Only the first reply counts.
     fn on_reply(
         &self,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, State<S>>,
         Reply { id, outcome }: Reply,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if !state.is_pending(&id) {
             return;
@@ -241,9 +224,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     fn on_view(
         &self,
         id: Id,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, State<S>>,
         view: View,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if view.epoch <= state.view.epoch {
             return;
@@ -270,9 +253,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     pub(super) fn on_timeout(
         &self,
         id: Id,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, State<S>>,
         timer: &Timer,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         match timer {
             Timer::Retry(lane) => self.on_retry(id, state, *lane, out),
@@ -290,12 +273,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 
     /// Asks all coordinators for a newer view, since the coordinator that should announce it may be
     /// down.
-    fn on_follow(&self, state: &GatewayState<S>, out: &mut Out<ChainActor<S, M>>) {
+    fn on_follow(&self, state: &State<S>, out: &mut Out<Actor<S, M>>) {
         if !self.keeps(Mechanism::GatewaysFollow) {
             return;
         }
         let epoch = state.view.epoch;
-        let ask = Msg::Views(coordinator::Msg::Ask(Ask { epoch }));
+        let ask = Message::Views(coordinator::Msg::Ask(Ask { epoch }));
         out.broadcast(&state.view.coordinators, &ask);
         out.set_timer(Timer::Follow, self.timeouts.follow.clone());
     }
@@ -305,9 +288,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     fn on_retry(
         &self,
         id: Id,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, State<S>>,
         number: u32,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some(lane) = state.lanes.get(&number) else {
             return;
@@ -332,9 +315,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     fn on_deadline(
         &self,
         id: Id,
-        state: &mut Cow<'_, GatewayState<S>>,
+        state: &mut Cow<'_, State<S>>,
         number: u32,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some(lane) = state.lanes.get(&number) else {
             return;
@@ -353,17 +336,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     }
 
     /// Frees an operation's request slot, and returns its outcome to the client.
-    fn end(
-        &self,
-        state: &mut GatewayState<S>,
-        id: OpId,
-        outcome: Outcome,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
+    fn end(&self, state: &mut State<S>, id: OpId, outcome: Outcome, out: &mut Out<Actor<S, M>>) {
         if let Some(lane) = state.lanes.get_mut(&id.lane) {
             lane.pending = None;
         }
-        out.send(self.client, Msg::Return(Return { id, outcome }));
+        out.send(self.client, Message::Return(Return { id, outcome }));
     }
 
     /// Sends an operation to `target`, if there is one, and sets its retry timer.
@@ -372,17 +349,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         target: Option<Id>,
         id: OpId,
         (key, op, reads): Pending,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if let Some(target) = target {
-            out.send(target, Msg::Request(Request { id, key, op, reads }));
+            out.send(target, Message::Request(Request { id, key, op, reads }));
         }
         out.set_timer(Timer::Retry(id.lane), self.timeouts.retry.clone());
     }
 
     /// Chooses the replica for a first attempt: the head for a write, and the nearest member that
     /// may answer for a read.
-    fn target(&self, state: &GatewayState<S>, op: &Op, reads: Reads) -> Option<Id> {
+    fn target(&self, state: &State<S>, op: &Op, reads: Reads) -> Option<Id> {
         if !op.is_read() {
             return self.head(state);
         }
@@ -394,14 +371,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     }
 
     /// Returns the head, or `None` while the chain has too few members to accept writes.
-    fn head(&self, state: &GatewayState<S>) -> Option<Id> {
+    fn head(&self, state: &State<S>) -> Option<Id> {
         let has_copies = state.view.has_copies(self.copies);
         let sends = has_copies || !self.keeps(Mechanism::CopiesAwaited);
         state.view.head().filter(|_| sends)
     }
 }
 
-impl<S> Sessions for GatewayState<S> {
+impl<S> Sessions for State<S> {
     fn incarnation(&self) -> u32 {
         self.incarnation
     }
@@ -422,9 +399,9 @@ mod tests {
     const CLIENT: usize = 5;
 
     /// Returns a gateway whose nearest replica is replica 1, with `min-copies` set to 2.
-    fn configured(view: View) -> ChainActor<Ours> {
+    fn configured(view: View) -> Actor<Ours> {
         let gateway = Gateway::new(CLIENT.into(), Some(Id::from(1)), view, Timeouts::default());
-        ChainActor::Gateway(gateway.copies(2))
+        Actor::Gateway(gateway.copies(2))
     }
 
     fn started(chain: &[usize]) -> Tested {
@@ -441,33 +418,33 @@ mod tests {
         Invoke { op: entry(1).op, ..read() }
     }
 
-    fn returned(outcome: Outcome) -> (usize, Msg) {
-        (CLIENT, Msg::Return(Return { id: op_id(1), outcome }))
+    fn returned(outcome: Outcome) -> (usize, Message) {
+        (CLIENT, Message::Return(Return { id: op_id(1), outcome }))
     }
 
-    fn asks(epoch: u64) -> (usize, Msg) {
-        (COORDINATOR, Msg::Views(coordinator::Msg::Ask(Ask { epoch })))
+    fn asks(epoch: u64) -> (usize, Message) {
+        (COORDINATOR, Message::Views(coordinator::Msg::Ask(Ask { epoch })))
     }
 
     #[test]
     fn oversized_operations_are_refused() {
         let invoke = Invoke { key: vec![b'k'; kv::MAX_KEY_BYTES + 1].into(), ..read() };
-        let sent = started(&[0]).hears(CLIENT, Msg::Invoke(invoke));
+        let sent = started(&[0]).hears(CLIENT, Message::Invoke(invoke));
         assert_eq!(sent, [returned(Outcome::Refused(Refusal::TooLarge))]);
     }
 
     #[test]
     fn a_gateway_serves_its_own_client_under_its_own_name_alone() {
         let (gateway, id) = (started(&[0]), OpId { gateway: STRANGER.into(), ..op_id(1) });
-        assert!(gateway.ignores(STRANGER, Msg::Invoke(read())));
-        assert!(gateway.ignores(CLIENT, Msg::Invoke(Invoke { id, ..read() })));
+        assert!(gateway.ignores(STRANGER, Message::Invoke(read())));
+        assert!(gateway.ignores(CLIENT, Message::Invoke(Invoke { id, ..read() })));
     }
 
     #[test]
     fn a_chain_that_lacks_a_copy_is_asked_again_for_reads() {
         let mut gateway = started(&[0]);
-        gateway.hears(CLIENT, Msg::Invoke(read()));
-        assert!(matches!(gateway.fires(Timer::Retry(0))[..], [(0, Msg::Request(_))]));
+        gateway.hears(CLIENT, Message::Invoke(read()));
+        assert!(matches!(gateway.fires(Timer::Retry(0))[..], [(0, Message::Request(_))]));
     }
 
     #[test]
@@ -477,8 +454,8 @@ mod tests {
             (&[0, 1, 2], Reads::Tail, 2),
             (&[0, 2], Reads::Any, 2),
         ] {
-            let sent = started(chain).hears(CLIENT, Msg::Invoke(Invoke { reads, ..read() }));
-            assert!(matches!(sent[..], [(dst, Msg::Request(_))] if dst == asked), "{sent:?}");
+            let sent = started(chain).hears(CLIENT, Message::Invoke(Invoke { reads, ..read() }));
+            assert!(matches!(sent[..], [(dst, Message::Request(_))] if dst == asked), "{sent:?}");
         }
     }
 
@@ -491,7 +468,7 @@ mod tests {
             (&[0], write(), unavailable),
         ] {
             let mut gateway = started(chain);
-            gateway.hears(CLIENT, Msg::Invoke(invoke));
+            gateway.hears(CLIENT, Message::Invoke(invoke));
             gateway.fires(Timer::Retry(0));
             assert_eq!(gateway.fires(Timer::Deadline(0)), [returned(outcome)]);
             assert_eq!(gateway.timer(&Timer::Retry(0)), None);
@@ -506,13 +483,13 @@ mod tests {
             let (view, mut store) = (view(5, chain, None), Ours::default());
             let gateway = Gateway::new(CLIENT.into(), None, view, Timeouts::default());
             Gateway::init(&mut store);
-            let gateway = ChainActor::Gateway(gateway.copies(2).persistent_from(1));
+            let gateway = Actor::Gateway(gateway.copies(2).persistent_from(1));
             let mut gateway: Tested = Solo::start(gateway, GATEWAY, store);
             let id = OpId { lane, ..op_id(1) };
-            gateway.hears(CLIENT, Msg::Invoke(Invoke { id, ..write() }));
+            gateway.hears(CLIENT, Message::Invoke(Invoke { id, ..write() }));
             assert_eq!(gateway.fires(Timer::Deadline(lane)).is_empty(), persists);
             assert_eq!(gateway.timer(&Timer::Retry(lane)).is_some(), persists);
-            let returned = gateway.hears(1, Msg::Reply(Reply { id, outcome: Outcome::Done }));
+            let returned = gateway.hears(1, Message::Reply(Reply { id, outcome: Outcome::Done }));
             assert_eq!(returned.len(), usize::from(persists));
         }
     }
@@ -520,8 +497,8 @@ mod tests {
     #[test]
     fn a_redirected_write_goes_to_the_new_head_at_once_and_leaves_no_timer() {
         let mut gateway = started(&[0, 1, 2]);
-        gateway.hears(CLIENT, Msg::Invoke(write()));
-        let redirect = Msg::Redirect(Redirect { view: view(6, &[1, 2], None) });
+        gateway.hears(CLIENT, Message::Invoke(write()));
+        let redirect = Message::Redirect(Redirect { view: view(6, &[1, 2], None) });
         assert_eq!(gateway.hears(0, redirect), [(1, request(entry(1)))]);
         assert_eq!(gateway.hears(2, done(1)), [returned(Outcome::Done)]);
         assert_eq!(gateway.timer(&Timer::Retry(0)), None);

@@ -1,12 +1,11 @@
-//! The messages of a chain.
+//! The fields of a chain's [messages](super::Message).
 
-use super::{Key, Report, Row, Term, View};
-use crate::coordinator;
+use super::{Key, Row, Term, View};
+pub use crate::compat::chain::Msg;
 use crate::kv::{self, Op, OpId, Outcome};
 pub use crate::session::{Opened, Return};
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
-use std::fmt::{self, Debug, Formatter};
 
 /// A log entry: an operation, or the [effects](Op::effects) of a batch. An operation's outcome is a
 /// function of the entries before it, the same at every replica.
@@ -35,54 +34,6 @@ pub enum Reads {
     /// linearizable**: a read may miss acknowledged updates, and may return older data than an
     /// earlier read. (ATC '09, section 2.4, "eventual consistency".)
     Eventual,
-}
-
-/// A message between a chain's actors. The [module's table](super) lists senders and receivers, and
-/// the further meanings of some variants.
-#[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
-pub enum Msg {
-    /// A gateway has started. Its client abandons any operations that were in flight.
-    Opened(Opened),
-    /// A client submits an operation to its gateway.
-    Invoke(Invoke),
-    /// A gateway returns an operation's outcome to its client.
-    Return(Return),
-    /// A gateway sends an operation to the chain, or a replica forwards a read to the tail.
-    Request(Request),
-    /// A replica sends the outcome of a committed write or of a read to the gateway.
-    Reply(Reply),
-    /// A replica answers a misdirected request with its view.
-    Redirect(Redirect),
-    /// A replica sends a log entry to its successor.
-    Update(Update),
-    /// A replica asks its predecessor to resend entries after a gap.
-    Missing(Missing),
-    /// A replica acknowledges that entries are committed.
-    Ack(Ack),
-    /// A client asks for a page of keys.
-    Scan(Scan),
-    /// A replica answers a `Scan` with a consistent page of keys.
-    Scanned(Scanned),
-    /// A learner asks the tail for the next page of rows.
-    Fetch(Fetch),
-    /// The tail answers a `Fetch`.
-    Rows(Rows),
-    /// A learner reports how far it has caught up, and asks for later changes.
-    Caught(Caught),
-    /// The tail sends the rows written by committed entries that its learner lacks.
-    Changes(Changes),
-    /// A message about views or leases: see [`coordinator`].
-    Views(coordinator::Msg<View, Report>),
-    /// A replica forwards a `Scan` to the tail, because a key in its range is dirty.
-    ScanFor(ScanFor),
-    /// A learner that already has data asks whether it can skip the full copy.
-    Resume(Resume),
-    /// The tail answers a `Resume`.
-    Resumed(Resumed),
-    /// A replica tells itself, and then its successor, how far the log is synced.
-    Durable(Durable),
-    /// A replica asks the head, or another member, for its commit index.
-    Unsure(Unsure),
 }
 
 /// A client's request to its gateway, which answers with a [`Return`].
@@ -131,8 +82,7 @@ pub struct Redirect {
 }
 
 /// A log entry for the successor. A replica sends it before syncing it, and again until it is
-/// acknowledged. The same message also notifies the replica's [listener](super::Replica::telling)
-/// of a committed batch.
+/// acknowledged. A [`CommitNotice`](super::Message::CommitNotice) has the same fields.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Update {
     /// The head's term.
@@ -143,9 +93,10 @@ pub struct Update {
     pub entry: Entry,
 }
 
-/// A confirmation that the log is synced. Sent by a replica to itself, it covers its own disk. Sent
-/// to the successor, it covers the disks from the head to the sender. The head also announces its
-/// term with it, in answer to [`Unsure`].
+/// A confirmation to the successor that the disks from the head to the sender have the log. The
+/// head also announces its term with it, in answer to [`Unsure`].
+/// [`Synced`](super::Message::Synced) and [`Committed`](super::Message::Committed) have the same
+/// fields.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Durable {
     /// The head's term.
@@ -290,35 +241,6 @@ pub struct Resumed {
     /// Whether the tail retains all log entries that the learner has missed. If not, a full copy
     /// follows.
     pub goes_on: bool,
-}
-
-impl Debug for Msg {
-    /// Prints only the payload, since its type has the variant's name.
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Msg::Opened(payload) => payload.fmt(f),
-            Msg::Invoke(payload) => payload.fmt(f),
-            Msg::Return(payload) => payload.fmt(f),
-            Msg::Request(payload) => payload.fmt(f),
-            Msg::Reply(payload) => payload.fmt(f),
-            Msg::Redirect(payload) => payload.fmt(f),
-            Msg::Update(payload) => payload.fmt(f),
-            Msg::Missing(payload) => payload.fmt(f),
-            Msg::Ack(payload) => payload.fmt(f),
-            Msg::Scan(payload) => payload.fmt(f),
-            Msg::Scanned(payload) => payload.fmt(f),
-            Msg::Fetch(payload) => payload.fmt(f),
-            Msg::Rows(payload) => payload.fmt(f),
-            Msg::Caught(payload) => payload.fmt(f),
-            Msg::Changes(payload) => payload.fmt(f),
-            Msg::Views(inner) => f.debug_tuple("Views").field(inner).finish(),
-            Msg::ScanFor(payload) => payload.fmt(f),
-            Msg::Resume(payload) => payload.fmt(f),
-            Msg::Resumed(payload) => payload.fmt(f),
-            Msg::Durable(payload) => payload.fmt(f),
-            Msg::Unsure(payload) => payload.fmt(f),
-        }
-    }
 }
 
 impl Entry {

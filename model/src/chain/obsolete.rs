@@ -1,14 +1,13 @@
 //! Rules for when a message can never again affect a chain's actor. Only the checker uses them.
 
-use super::encoding::{self, Message};
 use super::replica::Admission;
 use super::{
-    ChainActor, ChainState, Cursor, Gateway, GatewayState, Key, Msg, Replica, ReplicaState, Row,
-    Script, ScriptState, Term, View,
+    Actor, ActorState, Cursor, Gateway, Key, Message, Replica, Row, Script, ScriptState, Term,
+    View, gateway, replica,
 };
 use crate::chain::msg::{
     Ack, Caught, Changes, Durable, Fetch, Invoke, Missing, Opened, Redirect, Reply, Request,
-    Resume, Resumed, Return, Rows, Scanned, Update,
+    Resume, Resumed, Return, Rows, Scanned, Unsure, Update,
 };
 use crate::coordinator;
 use crate::coordinator::msg::Install;
@@ -31,27 +30,22 @@ const TRANSFERS: [Mechanism; 8] = [
     Mechanism::JoinsByLearning,
 ];
 
-impl<S: Store<Key, Row>, M: Mechanisms> Prune for ChainActor<S, M> {
-    fn is_obsolete(&self, id: Id, state: &ChainState<S>, src: Id, msg: &Msg) -> bool {
+impl<S: Store<Key, Row>, M: Mechanisms> Prune for Actor<S, M> {
+    fn is_obsolete(&self, id: Id, state: &ActorState<S>, src: Id, msg: &Message) -> bool {
         match (self, state) {
-            (ChainActor::Replica(replica), ChainState::Replica(state)) => {
+            (Actor::Replica(replica), ActorState::Replica(state)) => {
                 replica.is_obsolete(id, state, src, msg)
             }
-            (ChainActor::Gateway(gateway), ChainState::Gateway(state)) => {
+            (Actor::Gateway(gateway), ActorState::Gateway(state)) => {
                 gateway.is_obsolete(state, msg)
             }
-            (ChainActor::Coordinator(coordinator), ChainState::Coordinator(state)) => {
-                let Msg::Views(msg) = msg else { return true };
+            (Actor::Coordinator(coordinator), ActorState::Coordinator(state)) => {
+                let Message::Views(msg) = msg else { return true };
                 coordinator.is_obsolete(state, msg)
             }
-            (ChainActor::Script(script), ChainState::Script(state)) => {
-                script.is_obsolete(state, msg)
-            }
+            (Actor::Script(script), ActorState::Script(state)) => script.is_obsolete(state, msg),
             (
-                ChainActor::Replica(_)
-                | ChainActor::Gateway(_)
-                | ChainActor::Coordinator(_)
-                | ChainActor::Script(_),
+                Actor::Replica(_) | Actor::Gateway(_) | Actor::Coordinator(_) | Actor::Script(_),
                 _, // the actor is down
             ) => false,
         }
@@ -61,67 +55,58 @@ impl<S: Store<Key, Row>, M: Mechanisms> Prune for ChainActor<S, M> {
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Returns whether a message can never affect this replica. This assumes that the epoch, the
     /// commit index and each request slot's sequence number never decrease.
-    fn is_obsolete(&self, id: Id, state: &ReplicaState<S>, src: Id, msg: &Msg) -> bool {
+    fn is_obsolete(&self, id: Id, state: &replica::State<S>, src: Id, msg: &Message) -> bool {
         match msg {
-            Msg::Request(Request { id: op_id, op, .. }) => {
+            Message::Request(Request { id: op_id, op, .. }) => {
                 // With coordinators the head may change, and would then redirect the request.
                 !op.is_read()
                     && state.view.coordinators.is_empty()
                     && state.view.head() == Some(id)
                     && matches!(self.admission(state, op_id), Admission::Stale)
             }
-            Msg::Update(Update { term, .. }) => self.is_past_term(state, term),
-            Msg::Durable(_) | Msg::Unsure(_) | Msg::Resumed(_) => {
-                self.decoded_is_obsolete(id, state, src, msg)
+            Message::Update(Update { term, .. }) => self.is_past_term(state, term),
+            Message::Synced(it) => self.adds_nothing(state, it, state.progress.synced),
+            // A head takes either for `Committed`.
+            Message::Durable(it) | Message::Committed(it) if state.view.head() == Some(id) => {
+                it.term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
             }
-            Msg::Fetch(_) | Msg::Rows(_) | Msg::Caught(_) | Msg::Changes(_) | Msg::Resume(_) => {
-                self.transfer_is_obsolete(id, state, msg)
+            // Compare with the commit index, because the sync progress that the predecessor has
+            // reported is lost in a crash.
+            Message::Durable(it) | Message::Committed(it) => {
+                self.adds_nothing(state, it, state.committed)
             }
-            Msg::Ack(Ack { epoch, index }) => {
+            Message::CommitQuery(_) if self.probes => false,
+            Message::CommitQuery(Unsure { epoch }) => {
+                let is_in_view =
+                    state.view.chain.contains(&src) || state.view.learner() == Some(src);
+                *epoch < state.view.epoch
+                    || *epoch == state.view.epoch && (state.view.head() != Some(id) || !is_in_view)
+            }
+            Message::DataDiverged(epoch) => *epoch < state.view.epoch,
+            Message::Ack(Ack { epoch, index }) => {
                 *epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
                     || *epoch == state.view.epoch
                         && *index <= state.committed
                         && self.timeouts.unheard.is_none()
             }
-            Msg::Missing(Missing { epoch, .. }) => {
+            Message::Missing(Missing { epoch, .. }) => {
                 *epoch < state.view.epoch
                     || *epoch == state.view.epoch && self.successor(id, state) != Some(src)
             }
-            Msg::Views(msg) => self.view_is_obsolete(state, src, msg),
-            _ => false,
-        }
-    }
-
-    /// Returns whether a message with several possible meanings is obsolete. Decoding it needs a
-    /// clone, which is cheap for these messages.
-    fn decoded_is_obsolete(&self, id: Id, state: &ReplicaState<S>, src: Id, msg: &Msg) -> bool {
-        let adds_nothing = |term: Term, index: u64, known: u64| {
-            self.is_past_term(state, &term) && self.keeps(Mechanism::DurableOfTerm)
-                || term == state.progress.term && index <= known && self.keeps(Mechanism::Terms)
-        };
-        match Message::decode(msg.clone(), encoding::route(src, id, &state.view)) {
-            Message::Synced { term, index } => adds_nothing(term, index, state.progress.synced),
-            // Compare with the commit index, because the sync progress that the predecessor has
-            // reported is lost in a crash.
-            Message::Durable(Durable { term, index }) => adds_nothing(term, index, state.committed),
-            Message::Committed { term, .. } => {
-                term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
-            }
-            Message::CommitQuery { .. } if self.probes => false,
-            Message::CommitQuery { epoch } => {
-                epoch < state.view.epoch
-                    || epoch == state.view.epoch
-                        && (state.view.head() != Some(id)
-                            || !state.view.chain.contains(&src)
-                                && state.view.learner() != Some(src))
-            }
-            Message::DataDiverged { epoch } => epoch < state.view.epoch,
+            Message::Views(msg) => self.view_is_obsolete(state, src, msg),
             _ => self.transfer_is_obsolete(id, state, msg),
         }
     }
 
+    /// Returns whether a confirmation of a sync is of a past term, or says no more than is `known`.
+    fn adds_nothing(&self, state: &replica::State<S>, sync: &Durable, known: u64) -> bool {
+        let Durable { term, index } = *sync;
+        self.is_past_term(state, &term) && self.keeps(Mechanism::DurableOfTerm)
+            || term == state.progress.term && index <= known && self.keeps(Mechanism::Terms)
+    }
+
     /// Returns whether a later epoch or term has superseded `term`.
-    fn is_past_term(&self, state: &ReplicaState<S>, term: &Term) -> bool {
+    fn is_past_term(&self, state: &replica::State<S>, term: &Term) -> bool {
         term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
             || term.epoch == state.view.epoch && self.is_over(state, term)
     }
@@ -129,7 +114,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Returns whether a coordinator's message can never affect this replica.
     fn view_is_obsolete(
         &self,
-        state: &ReplicaState<S>,
+        state: &replica::State<S>,
         src: Id,
         msg: &coordinator::MsgOf<View>,
     ) -> bool {
@@ -147,7 +132,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Returns whether a message of a state transfer is obsolete. An ended transfer never resumes,
     /// and cursors and indexes only advance.
-    fn transfer_is_obsolete(&self, id: Id, state: &ReplicaState<S>, msg: &Msg) -> bool {
+    fn transfer_is_obsolete(&self, id: Id, state: &replica::State<S>, msg: &Message) -> bool {
         if !TRANSFERS.iter().all(|mechanism| self.keeps(*mechanism)) {
             return false;
         }
@@ -160,7 +145,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         };
         let learns = state.learns(id);
         match msg {
-            Msg::Fetch(Fetch { since, .. }) => {
+            Message::Fetch(Fetch { since, .. }) | Message::ReadAhead(Fetch { since, .. }) => {
                 // If the tail monitors its learner, even a late `Fetch` has an effect: it resets
                 // the tail's silence timer.
                 is_past(*since)
@@ -168,11 +153,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                         && state.has_handed_over(id)
                         && self.timeouts.unheard.is_none()
             }
-            Msg::Caught(Caught { since, upto, .. }) => {
+            Message::Caught(Caught { since, upto, .. }) => {
                 is_past(*since)
                     || is_transfer_source(*since) && upto.saturating_add(1) < state.retained
             }
-            Msg::Rows(Rows { since, after, .. }) => {
+            Message::Rows(Rows { since, after, .. }) => {
                 is_past(*since)
                     || learns.is_some_and(|(this, place)| {
                         this == *since
@@ -180,7 +165,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                             && *place != Cursor::Resuming
                     })
             }
-            Msg::Changes(Changes { since, from, .. }) => {
+            Message::Changes(Changes { since, from, .. }) => {
                 is_past(*since)
                     || learns.is_some_and(|(this, place)| {
                         this == *since
@@ -189,13 +174,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                             && *from <= state.committed
                     })
             }
-            Msg::Resume(Resume { since, .. }) => {
+            Message::Resume(Resume { since, .. }) => {
                 is_past(*since)
                     || is_transfer_source(*since)
                         && state.has_handed_over(id)
                         && self.timeouts.unheard.is_none()
             }
-            Msg::Resumed(Resumed { since, .. }) => {
+            Message::Resumed(Resumed { since, .. }) => {
                 is_past(*since)
                     || learns
                         .is_some_and(|(this, place)| this == *since && *place != Cursor::Resuming)
@@ -209,15 +194,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Returns whether a message can never affect this gateway. Sequence numbers only grow, and a
     /// restart ends all earlier operations.
-    fn is_obsolete(&self, state: &GatewayState<S>, msg: &Msg) -> bool {
+    fn is_obsolete(&self, state: &gateway::State<S>, msg: &Message) -> bool {
         if !self.keeps(Mechanism::IncarnationGrows) {
             return false;
         }
         match msg {
-            Msg::Invoke(Invoke { id, .. }) => state.has_come_to(id),
-            Msg::Reply(Reply { id, .. }) => state.has_come_to(id) && !state.is_pending(id),
-            Msg::Redirect(Redirect { view })
-            | Msg::Views(coordinator::Msg::Install(Install { view })) => {
+            Message::Invoke(Invoke { id, .. }) => state.has_come_to(id),
+            Message::Reply(Reply { id, .. }) => state.has_come_to(id) && !state.is_pending(id),
+            Message::Redirect(Redirect { view })
+            | Message::Views(coordinator::Msg::Install(Install { view })) => {
                 view.epoch <= state.view.epoch
             }
             // Not for gateways.
@@ -227,11 +212,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 }
 
 impl Script {
-    fn is_obsolete(&self, state: &ScriptState, msg: &Msg) -> bool {
+    fn is_obsolete(&self, state: &ScriptState, msg: &Message) -> bool {
         match msg {
-            Msg::Return(Return { id, .. }) => !self.is_waiting_for(state, id),
-            Msg::Scanned(Scanned { ticket, .. }) => self.awaits(state, *ticket).is_none(),
-            Msg::Opened(Opened { incarnation }) => *incarnation <= state.incarnation,
+            Message::Return(Return { id, .. }) => !self.is_waiting_for(state, id),
+            Message::Scanned(Scanned { ticket, .. }) => self.awaits(state, *ticket).is_none(),
+            Message::Opened(Opened { incarnation }) => *incarnation <= state.incarnation,
             // Not addressed to scripted clients.
             _ => false,
         }

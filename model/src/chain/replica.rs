@@ -70,12 +70,12 @@ mod views;
 
 pub use compat::SCAN_KEYS;
 pub use learn::Cursor;
-pub use leave::belong;
 
-use super::encoding::{self, Message};
+use super::encoding;
 use super::term::Progress;
-use super::{ChainActor, ChainState, Entry, Key, Lease, Msg, Row, Timeouts, Timer, View, Window};
-use crate::chain::msg::{Redirect, Reply, Request, Scan, ScanFor};
+use super::{Actor, ActorState, Entry, Key, Lease, Message, Row, Timeouts, Timer, View, Window};
+use crate::chain::msg::{Redirect, Reply, Request, Scan, ScanFor, Update};
+use crate::coordinator;
 use crate::kv::{self, Op, OpId, Outcome};
 use crate::machine::Machine;
 use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, Without, impl_keeps};
@@ -119,7 +119,7 @@ const WINDOW_ENTRIES: usize = 4096;
 /// Bytes of keys and values at which a window is full. Until then it takes an entry of any size.
 const WINDOW_BYTES: usize = 64 << 20;
 
-/// The configuration of a chain's replica actor. Its state is a [`ReplicaState`].
+/// The configuration of a chain's replica actor. Its state is a [`State`].
 #[derive(Clone, Debug)]
 pub struct Replica<S, M = Intact> {
     pub(super) timeouts: Timeouts,
@@ -131,6 +131,8 @@ pub struct Replica<S, M = Intact> {
     copies: usize,
     alone_with_lease: bool,
     pub(super) probes: bool,
+    pub(crate) reads_ahead: bool,
+    level: u32,
     machine: Option<&'static dyn Machine>,
     listener: Option<Id>,
     mechanisms: M,
@@ -142,7 +144,8 @@ impl_keeps!(Replica<S, M>, rules);
 
 /// The state of a chain's replica.
 #[derive(Clone, Debug, Hash, PartialEq)]
-pub struct ReplicaState<S> {
+#[non_exhaustive]
+pub struct State<S> {
     /// The durable state. Invariant: equal to what was last saved, after every handler.
     pub store: S,
     /// The installed view. Mirrors [`Key::View`]. Invariant: its epoch never decreases.
@@ -179,6 +182,8 @@ pub struct ReplicaState<S> {
     pub unheard: u32,
     /// The right to answer reads.
     pub lease: Lease,
+    /// The feature level that the replica was last told of. Not saved.
+    pub level: u32,
 }
 
 /// The size and extent of the committed entries that a replica keeps in its log.
@@ -244,6 +249,18 @@ impl<S: Store<Key, Row>> Replica<S> {
     }
 }
 
+impl<S, M> Replica<S, M> {
+    /// Sets whether a tail sends pages before it is asked, and a learner refuses stale ones.
+    pub(crate) fn reading_ahead(self, reads_ahead: bool) -> Self {
+        Replica { reads_ahead, ..self }
+    }
+
+    /// Sets the feature level with which the replica starts.
+    pub(crate) fn at_level(self, level: u32) -> Self {
+        Replica { level, ..self }
+    }
+}
+
 impl<S> Replica<S, Without> {
     /// Returns the mutant of this replica that breaks `rule`.
     pub fn breaking(self, rule: Rule) -> Self {
@@ -264,6 +281,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             copies: 1,
             alone_with_lease: false,
             probes: false,
+            reads_ahead: false,
+            level: 1,
             machine: None,
             listener: None,
             mechanisms,
@@ -331,8 +350,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self
     }
 
-    /// Makes the replica send each committed batch to an actor of its own process, as an
-    /// [`Update`](Msg::Update). That is how a node learns of published
+    /// Makes the replica send each committed batch to an actor of its own process, as a
+    /// [`CommitNotice`](Message::CommitNotice). That is how a node learns of published
     /// [messages](kv::Effects::messages) and changed keys.
     pub fn telling(mut self, listener: Id) -> Self {
         self.listener = Some(listener);
@@ -345,15 +364,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         &self,
         id: Id,
         storage: &Option<S>,
-        out: &mut Out<ChainActor<S, M>>,
-    ) -> ChainState<S> {
+        out: &mut Out<Actor<S, M>>,
+    ) -> ActorState<S> {
         let Some(mut store) = storage.clone() else {
-            return ChainState::Stopped;
+            return ActorState::Stopped;
         };
         let (Some(Row::View(view)), Some(Row::Committed { index: committed, keys })) =
             (store.get(&Key::View), store.get(&Key::Committed))
         else {
-            return ChainState::Stopped;
+            return ActorState::Stopped;
         };
         let transfer = match store.get(&Key::Transfer) {
             Some(Row::Transfer(transfer)) => Some(transfer),
@@ -365,7 +384,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         };
         let lease = Lease { boot: started + 1, ..Lease::default() };
         store.put(Key::Started, Row::Incarnation(lease.boot));
-        let mut state = ReplicaState {
+        let mut state = State {
             store,
             view,
             committed,
@@ -380,6 +399,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             resent: 0,
             unheard: 0,
             lease,
+            level: self.level,
         };
         if self.keeps(Mechanism::LogRecovery) {
             let resumes_learning = self.keeps(Mechanism::LearnerRecovers);
@@ -398,16 +418,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.await_learner(id, &state, out);
         out.save(state.store.clone());
         self.on_heartbeat_due(id, &mut state, out);
-        ChainState::Replica(state)
+        ActorState::Replica(state)
     }
 
     pub(super) fn on_msg(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         src: Id,
         msg: Message,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if self.ignores_while_diverged(id, state, &msg) {
             return;
@@ -417,40 +437,43 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         outage::note_tail(id, state, src);
         match msg {
-            Message::ReadBatch(request) => self.on_read_batch(id, state, &request, out),
-            Message::Read(request) => self.on_read(id, state, request, out),
-            Message::WriteBatch(request) | Message::Write(request) => {
-                self.on_write(id, state, request, out)
+            Message::Request(it) if !it.op.is_read() => self.on_write(id, state, it, out),
+            Message::Request(it) if it.op.batch().is_some() => {
+                self.on_read_batch(id, state, &it, out)
             }
+            Message::Request(it) => self.on_read(id, state, it, out),
             Message::Update(update) => self.on_update(id, state, src, update, out),
-            Message::Synced { term, index } => self.on_synced(id, state, term, index, out),
+            Message::Synced(synced) if src == id => self.on_synced(id, state, synced, out),
             Message::Durable(durable) => self.on_durable(id, state, src, durable, out),
             // This tail's log is frozen until the next view: see `outage`.
             Message::Ack(_) if state.is_in_final_term() && state.has_handed_over(id) => {}
             Message::Ack(ack) => self.on_ack(id, state, src, ack, out),
             Message::Missing(missing) => self.on_missing(id, state, src, missing, out),
-            Message::CommitQuery { epoch } => self.on_commit_query(id, state, src, epoch, out),
+            Message::CommitQuery(it) => self.on_commit_query(id, state, src, it.epoch, out),
             // This message only serves rollback detection, which `detects_rollback` has already
             // done.
-            Message::Committed { .. } => {}
+            Message::Committed(_) => {}
             Message::Fetch(fetch) => self.on_fetch(id, state, src, fetch, out),
+            Message::ReadAhead(next) if src == id => self.on_read_ahead(id, state, next, out),
             Message::Rows(rows) => self.on_rows(id, state, src, rows, out),
             Message::Caught(caught) => self.on_caught(id, state, src, caught, out),
             Message::Changes(changes) => self.on_changes(id, state, src, changes, out),
             Message::Resume(resume) => self.on_resume(id, state, src, resume, out),
             Message::Resumed(resumed) => self.on_resumed(id, state, src, resumed, out),
-            Message::DataDiverged { epoch } => self.on_diverged(id, state, epoch, out),
-            Message::Install(install) => self.on_install(id, state, src, install, out),
-            Message::Lease(lease) => self.on_lease(state, src, lease, out),
+            Message::DataDiverged(epoch) if src == id => self.on_diverged(id, state, epoch, out),
+            Message::Views(coordinator::Msg::Install(install)) => {
+                self.on_install(id, state, src, install, out)
+            }
+            Message::Views(coordinator::Msg::Lease(lease)) => self.on_lease(state, src, lease, out),
             Message::Join => Self::on_join(state.to_mut(), out),
             Message::Leave => Self::on_leave(state.to_mut(), out),
-            Message::Rebootstrap { epoch } => self.on_rebootstrap(id, state, epoch, out),
+            Message::Rebootstrap(epoch) => self.on_rebootstrap(id, state, epoch, out),
             Message::Scan(Scan { ticket, after, limit }) => {
                 self.on_scan(id, state, ScanFor { client: src, ticket, after, limit }, out)
             }
             Message::ScanFor(scan) => self.on_scan(id, state, scan, out),
-            // Not for replicas.
-            Message::CommitNotice { .. } | Message::Other(_) => {}
+            Message::Level(level) if level > state.level => state.to_mut().level = level,
+            _ => {} // not for replicas, or not from this sender
         }
     }
 
@@ -459,13 +482,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     fn on_write(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         Request { id: op_id, key, op, .. }: Request,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if state.view.head() != Some(id) {
             let view = state.view.clone();
-            return out.send(op_id.gateway, Msg::Redirect(Redirect { view }));
+            return out.send(op_id.gateway, Message::Redirect(Redirect { view }));
         }
         if !self.may_acknowledge(id, state) {
             return; // the gateway retries
@@ -474,7 +497,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             Admission::Stale | Admission::Logged => return,
             Admission::Committed(outcome) => {
                 if self.keeps(Mechanism::RecordedOutcome) {
-                    out.send(op_id.gateway, Msg::Reply(Reply { id: op_id, outcome }));
+                    out.send(op_id.gateway, Message::Reply(Reply { id: op_id, outcome }));
                 }
                 return;
             }
@@ -492,9 +515,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_timeout(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         timer: &Timer,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         match timer {
             Timer::Heartbeat => self.on_heartbeat_due(id, state.to_mut(), out),
@@ -508,12 +531,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    fn on_heartbeat_due(
-        &self,
-        id: Id,
-        state: &mut ReplicaState<S>,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
+    fn on_heartbeat_due(&self, id: Id, state: &mut State<S>, out: &mut Out<Actor<S, M>>) {
         if state.awaits_removal(id) {
             return self.ask_for_removal(state, out);
         }
@@ -521,12 +539,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.heartbeat(id, state, out);
     }
 
-    fn is_of_another_epoch(&self, state: &ReplicaState<S>, epoch: u64) -> bool {
+    fn is_of_another_epoch(&self, state: &State<S>, epoch: u64) -> bool {
         epoch != state.view.epoch && self.keeps(Mechanism::EpochCheck)
     }
 
     /// Returns the next member of the chain, or the learner if this tail has handed over.
-    pub(super) fn successor(&self, id: Id, state: &ReplicaState<S>) -> Option<Id> {
+    pub(super) fn successor(&self, id: Id, state: &State<S>) -> Option<Id> {
         let commits = self.keeps(Mechanism::LearnerCommits);
         let handed_over = || state.has_handed_over(id) && commits;
         let learner = || handed_over().then(|| state.view.learner()).flatten();
@@ -534,7 +552,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Returns the previous member of the chain, or the tail if this learner accepts updates.
-    fn predecessor(&self, id: Id, state: &ReplicaState<S>) -> Option<Id> {
+    fn predecessor(&self, id: Id, state: &State<S>) -> Option<Id> {
         let tail = || self.takes_updates(id, state).then(|| state.view.tail()).flatten();
         state.view.predecessor(id).or_else(tail)
     }
@@ -544,9 +562,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     fn commit(
         &self,
         id: Id,
-        state: &mut ReplicaState<S>,
+        state: &mut State<S>,
         (index, entry): (u64, Entry),
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) -> Outcome {
         mutants::before_applying(self, state, index, &entry, out);
         let outcome = state.apply(index, &entry, self.lane(&entry.id));
@@ -564,13 +582,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         if let Some(listener) = self.listener.filter(|_| !entry.op.is_plain()) {
             let term = state.progress.term;
-            out.send(listener, Message::CommitNotice { term, index, entry }.encode());
+            out.send(listener, Message::CommitNotice(Update { term, index, entry }));
         }
         outcome
     }
 
     /// Returns whether this is a tail that has a learner.
-    fn has_learner(&self, id: Id, state: &ReplicaState<S>) -> bool {
+    fn has_learner(&self, id: Id, state: &State<S>) -> bool {
         state.view.tail() == Some(id) && state.view.learner.is_some()
     }
 
@@ -596,7 +614,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Checks an operation against the log and the deduplication table for duplicates.
-    pub(super) fn admission(&self, state: &ReplicaState<S>, id: &OpId) -> Admission {
+    pub(super) fn admission(&self, state: &State<S>, id: &OpId) -> Admission {
         if !self.keeps(Mechanism::Deduplication) {
             return Admission::Fresh;
         }
@@ -665,7 +683,7 @@ impl RetainedLog {
     }
 }
 
-impl<S: Store<Key, Row>> ReplicaState<S> {
+impl<S: Store<Key, Row>> State<S> {
     /// Returns whether the data is the result of a prefix of the log, and not a partial copy.
     pub fn is_whole(&self) -> bool {
         match &self.transfer {
@@ -768,7 +786,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
     }
 
     /// Writes the commit index and the key count, and saves the store.
-    fn save_committed<M: Mechanisms>(&mut self, out: &mut Out<ChainActor<S, M>>) {
+    fn save_committed<M: Mechanisms>(&mut self, out: &mut Out<Actor<S, M>>) {
         let row = Row::Committed { index: self.committed, keys: self.keys };
         self.store.put(Key::Committed, row);
         out.save(self.store.clone());
@@ -776,4 +794,4 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
 }
 
 #[cfg(test)]
-pub(super) mod tests;
+pub(crate) mod tests;

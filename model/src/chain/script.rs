@@ -1,6 +1,6 @@
 //! A scripted client, which stands in for a node's client connections in models.
 
-use super::{ChainActor, Key, Msg, Reads, Row};
+use super::{Actor, Key, Message, Reads, Row};
 use crate::chain::msg::{Invoke, Opened, Return, Scan, Scanned};
 use crate::kv::{self, Op, OpId};
 use crate::mechanism::Mechanisms;
@@ -47,7 +47,7 @@ pub struct ScriptLane {
 impl Script {
     pub(super) fn on_start<S: Store<Key, Row>, M: Mechanisms>(
         &self,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) -> ScriptState {
         let lanes = vec![ScriptLane::default(); self.lanes.len()];
         let mut state = ScriptState { incarnation: 1, lanes };
@@ -60,19 +60,19 @@ impl Script {
     pub(super) fn on_msg<S: Store<Key, Row>, M: Mechanisms>(
         &self,
         state: &mut Cow<'_, ScriptState>,
-        msg: Msg,
-        out: &mut Out<ChainActor<S, M>>,
+        msg: Message,
+        out: &mut Out<Actor<S, M>>,
     ) {
         match msg {
-            Msg::Return(Return { id, .. }) if self.is_waiting_for(state, &id) => {
+            Message::Return(Return { id, .. }) if self.is_waiting_for(state, &id) => {
                 self.invoke_next(state.to_mut(), id.lane as usize, out);
             }
-            Msg::Scanned(Scanned { ticket, .. }) if self.awaits(state, ticket).is_some() => {
+            Message::Scanned(Scanned { ticket, .. }) if self.awaits(state, ticket).is_some() => {
                 if let Some(lane) = self.awaits(state, ticket) {
                     self.invoke_next(state.to_mut(), lane, out);
                 }
             }
-            Msg::Opened(Opened { incarnation }) if incarnation > state.incarnation => {
+            Message::Opened(Opened { incarnation }) if incarnation > state.incarnation => {
                 let state = state.to_mut();
                 state.incarnation = incarnation;
                 for lane in 0..self.lanes.len() {
@@ -82,28 +82,7 @@ impl Script {
                     }
                 }
             }
-            // Stale, or not addressed to scripted clients.
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Request(_)
-            | Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::Views(_)
-            | Msg::ScanFor(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_)
-            | Msg::Durable(_) => {}
+            _ => {} // stale, or not addressed to scripted clients
         }
     }
 
@@ -137,7 +116,7 @@ impl Script {
         &self,
         state: &mut ScriptState,
         number: usize,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let incarnation = state.incarnation;
         let lane = &mut state.lanes[number]; // `state.lanes` is as long as `self.lanes`
@@ -148,12 +127,13 @@ impl Script {
             lane.seq += 1;
             if let Some((replicas, limit)) = self.lists.as_ref().filter(|_| op.is_read()) {
                 let (ticket, limit) = (Self::ticket(number, lane), *limit);
-                return out.broadcast(replicas, &Msg::Scan(Scan { ticket, after: None, limit }));
+                return out
+                    .broadcast(replicas, &Message::Scan(Scan { ticket, after: None, limit }));
             }
             let (gateway, seq) = (self.gateway, lane.seq);
             let id = OpId { gateway, incarnation, lane: number as u32, seq };
             let reads = self.reads;
-            out.send(self.gateway, Msg::Invoke(Invoke { id, key, op, reads }));
+            out.send(self.gateway, Message::Invoke(Invoke { id, key, op, reads }));
         }
     }
 }
@@ -161,7 +141,7 @@ impl Script {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::ChainState;
+    use crate::chain::ActorState;
     use crate::chain::replica::tests::{GATEWAY, Ours, Tested, op_id};
     use crate::kv::Outcome;
     use crate::tests::Solo;
@@ -172,31 +152,31 @@ mod tests {
         let lanes = vec![vec![("x".into(), Op::Delete), ("x".into(), Op::Get)]];
         let lists = lists.then(|| (vec![Id::from(0)], 8));
         let script = Script { gateway: GATEWAY.into(), reads: Reads::Any, lanes, lists };
-        Solo::start(ChainActor::Script(script), 5, Ours::default())
+        Solo::start(Actor::Script(script), 5, Ours::default())
     }
 
     fn is_finished(client: &Tested) -> bool {
         match (&client.actor, &client.state) {
-            (ChainActor::Script(script), ChainState::Script(state)) => script.is_finished(state),
+            (Actor::Script(script), ActorState::Script(state)) => script.is_finished(state),
             _ => panic!("it is no script"),
         }
     }
 
-    fn returned(id: OpId) -> Msg {
-        Msg::Return(Return { id, outcome: Outcome::Done })
+    fn returned(id: OpId) -> Message {
+        Message::Return(Return { id, outcome: Outcome::Done })
     }
 
-    fn scanned(ticket: u64) -> Msg {
-        Msg::Scanned(Scanned { ticket, keys: Vec::new(), total: 0 })
+    fn scanned(ticket: u64) -> Message {
+        Message::Scanned(Scanned { ticket, keys: Vec::new(), total: 0 })
     }
 
     #[test]
     fn a_script_abandons_its_operation_when_its_gateway_restarts() {
         let mut client = started(false);
         let id = OpId { incarnation: 2, ..op_id(1) };
-        let next = Msg::Invoke(Invoke { id, key: "x".into(), op: Op::Get, reads: Reads::Any });
+        let next = Message::Invoke(Invoke { id, key: "x".into(), op: Op::Get, reads: Reads::Any });
         assert_eq!(
-            client.hears(GATEWAY, Msg::Opened(Opened { incarnation: 2 })),
+            client.hears(GATEWAY, Message::Opened(Opened { incarnation: 2 })),
             [(GATEWAY, next)]
         );
         assert!(client.ignores(GATEWAY, returned(op_id(1))), "it is of the first start");

@@ -4,13 +4,14 @@
 //! but waits for a snapshot that has every result that a client had got when the reader began.
 //! There are two ways to know which snapshot that is, and each is a step of the specification.
 
-use super::{Key, ReplicaState, Row};
+use super::{Key, Row, replica};
+pub use crate::compat::chain::is_readable;
 use crate::store::Store;
 use stateright::actor::Id;
 
 /// Returns whether a replica's rows are the result of its committed entries. Those of a learner may
 /// be incomplete.
-pub fn is_readable<S: Store<Key, Row>>(id: Id, replica: &ReplicaState<S>) -> bool {
+pub fn has_committed_rows<S: Store<Key, Row>>(id: Id, replica: &replica::State<S>) -> bool {
     replica.view.chain.contains(&id) && !replica.has_diverged()
 }
 
@@ -56,7 +57,7 @@ mod tests {
         let diverged = || Some((Key::Transfer, Row::Transfer(DIVERGED)));
         for (own, row, expected) in [(0, None, true), (0, diverged(), false), (2, None, false)] {
             let node = started(replica(), own, view(5, &[0, 1], Some((2, 5))), row);
-            assert_eq!(is_readable(own.into(), node.knows()), expected);
+            assert_eq!(has_committed_rows(own.into(), node.knows()), expected);
         }
     }
 

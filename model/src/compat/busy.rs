@@ -1,11 +1,25 @@
-//! The filter with which the nodes of 0.1.10 kept heartbeats from a sole coordinator.
+//! The rules for busy nodes, on the released types of a chain.
 
-use crate::busy::{Policy, Rule};
-use crate::chain::{ChainState, Msg, Report};
+use super::chain::without_store;
+use crate::busy::{Heard, Policy, Rule};
+use crate::chain::{ChainState, Msg, Report, Timer};
 use crate::coordinator;
 use stateright::actor::Id;
+use std::ops::Range;
+use std::time::Duration;
 
 impl Policy {
+    /// Works like [`Self::postpone_chain_timer`].
+    pub fn postpone_in_chain<S>(
+        &self,
+        heard: &Heard,
+        state: &ChainState<S>,
+        timer: Timer,
+        set: Range<Duration>,
+    ) -> Option<Duration> {
+        self.postpone_chain_timer(heard, &without_store(state), timer, set)
+    }
+
     /// Returns whether a message is the heartbeat of a member that a sole coordinator removes for a
     /// cut link. The coordinator grants that member nothing, so the message need not be dropped.
     pub fn ignores<S>(&self, state: &ChainState<S>, src: Id, msg: &Msg) -> bool {

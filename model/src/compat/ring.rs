@@ -18,17 +18,16 @@ pub use msg::Msg;
 pub use shaping::RingShaping;
 pub use states::{GatewayState, NodeState, RingState};
 
+use super::adapter::{Adapter, adapt, start};
 use crate::coordinator::Coordinator;
 use crate::mechanism::{Intact, Mechanisms};
 use crate::membership::Member;
 use crate::nested::Nested;
 use crate::prune::Prune;
 use crate::release::Release;
-use crate::ring::{
-    Actor, ActorState, Gateway, Key, Message, Node, Oracle, Row, Script, Timer, View,
-};
+use crate::ring::{Actor, Gateway, Key, Node, Oracle, Row, Script, Timer, View};
 use crate::store::Store;
-use stateright::actor::{Command, Id, Out};
+use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 
 /// Any actor of a ring, with the messages and states of earlier releases. It is an [`Actor`]
@@ -139,75 +138,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> stateright::actor::Actor for RingActor<S
     }
 }
 
-/// An actor with released types, which converts to an [`Actor`] in each step.
-trait Adapter<S>:
-    stateright::actor::Actor<
-        Msg: TryFrom<Message>,
-        State: From<ActorState<S>> + Into<ActorState<S>>,
-        Timer = Timer,
-        Storage = S,
-        Random = (),
-    >
-{
-}
+impl<S: Store<Key, Row>, M: Mechanisms> Adapter for RingActor<S, M> {
+    type Real = Actor<S, M>;
 
-impl<S: Store<Key, Row>, M: Mechanisms> Adapter<S> for RingActor<S, M> {}
-
-/// Starts the real actor for an adapter.
-fn start<S: Store<Key, Row>, M: Mechanisms, A: Adapter<S>>(
-    actor: &Actor<S, M>,
-    id: Id,
-    storage: &Option<S>,
-    out: &mut Out<A>,
-) -> A::State {
-    let mut commands = Out::new();
-    let state = stateright::actor::Actor::on_start(actor, id, storage, &mut commands);
-    pass_on(commands, out);
-    state.into()
-}
-
-/// Runs a handler of the real actor on an adapter's state. A borrowed state that is not changed
-/// stays borrowed, and an owned one is not copied.
-fn adapt<S: Store<Key, Row>, M: Mechanisms, A: Adapter<S>>(
-    state: &mut Cow<'_, A::State>,
-    out: &mut Out<A>,
-    handle: impl FnOnce(&mut Cow<'_, ActorState<S>>, &mut Out<Actor<S, M>>),
-) {
-    let mut commands = Out::new();
-    match state {
-        Cow::Borrowed(released) => {
-            let before = (*released).clone().into();
-            let mut after = Cow::Borrowed(&before);
-            handle(&mut after, &mut commands);
-            if let Cow::Owned(after) = after {
-                *state = Cow::Owned(after.into());
-            }
-        }
-        Cow::Owned(released) => {
-            let before = std::mem::replace(released, ActorState::Stopped.into());
-            let mut after = Cow::Owned(before.into());
-            handle(&mut after, &mut commands);
-            *released = after.into_owned().into();
-        }
-    }
-    pass_on(commands, out);
-}
-
-/// Passes the real actor's commands on. It sends no message that the adapter lacks.
-fn pass_on<S: Store<Key, Row>, M: Mechanisms, A: Adapter<S>>(
-    commands: Out<Actor<S, M>>,
-    out: &mut Out<A>,
-) {
-    for command in commands {
-        match command {
-            Command::Send(dst, msg) => {
-                A::Msg::try_from(msg).into_iter().for_each(|msg| out.send(dst, msg));
-            }
-            Command::SetTimer(timer, delay) => out.set_timer(timer, delay),
-            Command::CancelTimer(timer) => out.cancel_timer(timer),
-            Command::Save(store) => out.save(store),
-            Command::ChooseRandom(key, choices) => out.choose_random(key, choices),
-        }
+    fn stopped() -> RingState<S> {
+        RingState::Stopped
     }
 }
 

@@ -1,12 +1,13 @@
 //! Fits a chain's retries and state transfers to its links.
 
+use super::Rule;
 use super::backoff::Backoff;
 use super::early::{Early, bytes};
 use super::link::{Link, Network, ballot_end};
 use super::pages::Pages;
-use super::{Incoming, Rule, Shaping};
+use super::shaper::{Received, Shaper};
 use crate::chain::msg::{Caught, Fetch, Redirect};
-use crate::chain::{ChainState, GatewayState, Key, Msg, ReplicaState, Timer};
+use crate::chain::{ActorState, Key, Message, Timer, gateway, replica};
 use crate::coordinator::{self, View as _, msg::Install};
 use stateright::actor::{Envelope, Id};
 use std::ops::Range;
@@ -23,12 +24,14 @@ const INSTALL_TIME: Duration = Duration::from_millis(300);
 /// The pause before a page is read ahead, in which the tail handles other messages.
 const PAGE_PAUSE: Duration = Duration::from_millis(2);
 
-/// The state of a chain's [`Shaping`].
-#[derive(Clone, Debug, Default, Hash)]
-pub struct ChainShaping {
+/// The state of a chain's [`Shaper`].
+#[derive(Clone, Debug, Hash)]
+pub struct ChainShaper<R> {
     backoff: Backoff,
-    early: Early,
+    early: Early<R>,
     source: Source,
+    /// The tail's `ReadAhead` for the page after the last one sent, and when it may have that.
+    next: Option<(Duration, R)>,
     /// When all nodes should have the newest view.
     installed: Duration,
 }
@@ -40,80 +43,90 @@ struct Source {
     since: u64,
     rows: Pages<Option<Key>>,
     changes: Pages<u64>,
-    /// The learner's request for the page after the last one sent, and when to make it.
-    next: Option<(Duration, Incoming<Msg>)>,
     /// When the learner's last request arrived.
     heard: Duration,
 }
 
-impl ChainShaping {
+impl<R: Received<Message>> ChainShaper<R> {
     /// Creates the state. `without` is the disabled rule of a mutant.
     pub fn new(without: Option<Rule>) -> Self {
-        let mut this = Self::default();
-        this.early.without = without;
-        this
+        ChainShaper {
+            backoff: Backoff::default(),
+            early: Early::new(without),
+            source: Source::default(),
+            next: None,
+            installed: Duration::ZERO,
+        }
     }
 
     /// Records a request of the current learner, and returns whether the tail should answer it.
-    fn on_request(&mut self, since: u64, msg: &Msg, link: Link, now: Duration) -> bool {
+    fn on_request(&mut self, since: u64, msg: &Message, link: Link, now: Duration) -> bool {
         if self.source.since != since {
             self.source = Source { since, ..Source::default() };
         }
         let Source { rows, changes, heard, .. } = &mut self.source;
         *heard = now;
-        let is_needed = matches!(msg, Msg::Fetch(it) if rows.on_request(&it.after, link, now))
-            || matches!(msg, Msg::Caught(it)
+        let is_needed = matches!(msg, Message::Fetch(it) if rows.on_request(&it.after, link, now))
+            || matches!(msg, Message::Caught(it)
                 if changes.on_request(&it.upto.saturating_add(1), link, now));
         is_needed || self.early.without == Some(Rule::PagesOnce)
     }
 
+    /// Holds a tail's `ReadAhead` for a pause, and until the link has room. It replaces any other.
+    pub(crate) fn hold_next_page(&mut self, sent: R, now: Duration) {
+        self.next = Some((now + PAGE_PAUSE, sent));
+    }
+
     fn next_page_due(&self) -> Option<Duration> {
-        self.source.next.as_ref().filter(|_| self.source.rows.has_room()).map(|it| it.0)
+        self.next.as_ref().filter(|_| self.source.rows.has_room()).map(|it| it.0)
     }
 }
 
-impl<S> Shaping<ChainState<S>, Msg, Timer> for ChainShaping {
+impl<S, R: Received<Message>> Shaper<ActorState<S>, Message, Timer, R> for ChainShaper<R> {
     #[inline]
     fn hold(
         &mut self,
-        state: &ChainState<S>,
-        sent: Incoming<Msg>,
+        state: &ActorState<S>,
+        sent: R,
         network: &impl Network,
         now: Duration,
-    ) -> Option<Box<Msg>> {
-        match (&*sent.msg, state) {
-            (Msg::Update(_) | Msg::Rows(_) | Msg::Changes(_), ChainState::Replica(state)) => {
-                self.early.hold(state, sent)
+    ) -> Option<R> {
+        let Envelope { src, msg, .. } = sent.read();
+        match (msg, state) {
+            (
+                Message::Update(_) | Message::Rows(_) | Message::Changes(_),
+                ActorState::Replica(state),
+            ) => self.early.hold(state, sent),
+            (
+                Message::Fetch(Fetch { since, .. }) | Message::Caught(Caught { since, .. }),
+                ActorState::Replica(state),
+            ) if state.view.learner == Some((src, *since)) => {
+                let link = network.link(src).unwrap_or_default();
+                self.on_request(*since, msg, link, now).then_some(sent)
+            }
+            (Message::ReadAhead(_), _) => {
+                self.hold_next_page(sent, now);
+                None
             }
             (
-                Msg::Fetch(Fetch { since, .. }) | Msg::Caught(Caught { since, .. }),
-                ChainState::Replica(state),
-            ) if state.view.learner == Some((sent.src, *since)) => {
-                let link = network.link(sent.src).unwrap_or_default();
-                self.on_request(*since, &sent.msg, link, now).then_some(sent.msg)
-            }
-            (
-                Msg::Redirect(Redirect { view })
-                | Msg::Views(coordinator::Msg::Install(Install { view })),
+                Message::Redirect(Redirect { view })
+                | Message::Views(coordinator::Msg::Install(Install { view })),
                 _,
             ) if state.view().is_some_and(|own| own.epoch < view.epoch) => {
                 self.installed = now + INSTALL_TIME;
-                Some(sent.msg)
+                Some(sent)
             }
-            _ => Some(sent.msg),
+            _ => Some(sent),
         }
     }
 
     #[inline]
-    fn on_send(&mut self, Envelope { src, dst, msg }: Envelope<&Msg>, now: Duration) {
+    fn on_send(&mut self, Envelope { msg, .. }: Envelope<&Message>, now: Duration) {
         match msg {
-            Msg::Changes(it) => self.source.changes.on_send(it.from, bytes(msg), now),
-            Msg::Rows(it) => {
+            Message::Changes(it) => self.source.changes.on_send(it.from, bytes(msg), now),
+            Message::Rows(it) => {
                 self.source.rows.on_send(it.after.clone(), bytes(msg), now);
-                self.source.next = it.rows.last().filter(|_| !it.last).map(|(key, _)| {
-                    let fetch = Msg::Fetch(Fetch { since: it.since, after: Some(key.clone()) });
-                    (now + PAGE_PAUSE, Envelope { src: dst, dst: src, msg: Box::new(fetch) })
-                });
+                self.next = None;
             }
             _ => {}
         }
@@ -122,14 +135,14 @@ impl<S> Shaping<ChainState<S>, Msg, Timer> for ChainShaping {
     #[inline]
     fn release<'a>(
         &mut self,
-        states: &dyn Fn(Id) -> Option<&'a ChainState<S>>,
-        network: &impl Network,
+        states: &dyn Fn(Id) -> Option<&'a ActorState<S>>,
+        _: &impl Network,
         now: Duration,
-    ) -> Option<Incoming<Msg>> {
+    ) -> Option<R> {
         if self.next_page_due().is_some_and(|due| due <= now) {
-            return self.source.next.take().filter(|_| network.reads_ahead()).map(|it| it.1);
+            return self.next.take().map(|it| it.1);
         }
-        let ChainState::Replica(state) = states(self.early.receiver()?)? else { return None };
+        let ActorState::Replica(state) = states(self.early.receiver()?)? else { return None };
         self.early.release(state)
     }
 
@@ -139,27 +152,27 @@ impl<S> Shaping<ChainState<S>, Msg, Timer> for ChainShaping {
 
     fn postpone(
         &mut self,
-        (id, state): (Id, &ChainState<S>),
+        (id, state): (Id, &ActorState<S>),
         timer: Timer,
         set: Range<Duration>,
         network: &impl Network,
         now: Duration,
     ) -> Option<Duration> {
         match (state, timer) {
-            (ChainState::Coordinator(state), Timer::Views(coordinator::Timer::Drive)) => {
+            (ActorState::Coordinator(state), Timer::Views(coordinator::Timer::Drive)) => {
                 ballot_end(id, state, network, set.end)
             }
             // A request that was dropped still shows that the learner lives.
             (_, Timer::Silence) => Some(self.source.heard + (set.end - set.start)),
             _ if set.start < self.installed => None,
             // Without a delay, this timer only continues the deletion of old rows.
-            (ChainState::Replica(state), Timer::Learn) if !set.is_empty() => {
+            (ActorState::Replica(state), Timer::Learn) if !set.is_empty() => {
                 Some(set.start + network.link(state.view.tail()?)?.answer_time(1))
             }
-            (ChainState::Replica(state), Timer::Resend) => {
+            (ActorState::Replica(state), Timer::Resend) => {
                 Some(set.start + acknowledgement_time(id, state, network)?)
             }
-            (ChainState::Gateway(state), Timer::Retry(lane)) => {
+            (ActorState::Gateway(state), Timer::Retry(lane)) => {
                 Some(self.backoff.postpone((id, lane), set, reply_time(state, lane, network)?, now))
             }
             _ => None,
@@ -170,7 +183,7 @@ impl<S> Shaping<ChainState<S>, Msg, Timer> for ChainShaping {
 /// Returns how long a replica's uncommitted entries may take to the tail and back.
 fn acknowledgement_time<S>(
     id: Id,
-    state: &ReplicaState<S>,
+    state: &replica::State<S>,
     network: &impl Network,
 ) -> Option<Duration> {
     let later = Vec::from_iter(state.view.members().into_iter().skip_while(|it| *it != id).skip(1));
@@ -185,8 +198,8 @@ fn acknowledgement_time<S>(
 }
 
 /// Returns how long a gateway's request may take, unless a retry stays within the node.
-fn reply_time<S>(state: &GatewayState<S>, lane: u32, network: &impl Network) -> Option<Duration> {
-    let GatewayState { view, lanes, .. } = state;
+fn reply_time<S>(state: &gateway::State<S>, lane: u32, network: &impl Network) -> Option<Duration> {
+    let gateway::State { view, lanes, .. } = state;
     if lanes.get(&lane)?.pending.as_ref()?.1.is_read() {
         // A read does not queue behind large values, since it takes another stream.
         let link = Link { queue_delay: Duration::ZERO, ..network.link(view.tail()?)? };
@@ -200,4 +213,4 @@ fn reply_time<S>(state: &GatewayState<S>, lane: u32, network: &impl Network) -> 
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

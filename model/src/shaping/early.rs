@@ -1,15 +1,12 @@
 //! Keeps the messages that reach a chain's replica too early, which it would drop and ask for
 //! again: large updates behind a gap, and pages that the tail has read ahead.
 //!
-//! **Safety.** A learner keeps a tombstone only until the next page, because it asks for all later
-//! pages afterwards. A page that was read ahead may be older than that, and would bring the key
-//! back. So a learner gets no page that was read before its commit index. For any other page, the
-//! changes of all later entries are still to come.
-//!
-//! To keep that rule from wasting pages, changes wait for a page that is as new as they are.
+//! A learner refuses a page that is older than its commit index. So that this wastes no pages,
+//! changes wait for a page that is as new as they are.
 
-use super::{Incoming, Rule};
-use crate::chain::{Cursor, Key, Msg, ReplicaState, Row, Term, Transfer};
+use super::Rule;
+use super::shaper::Received;
+use crate::chain::{Cursor, Key, Message, Row, Term, Transfer, replica};
 use stateright::actor::Id;
 
 /// An update up to this size is cheap to resend, and is not kept.
@@ -23,10 +20,10 @@ const MAX_BYTES: usize = 16_777_216;
 const ROW_BYTES: usize = 64;
 
 /// The messages that wait for one replica.
-#[derive(Clone, Debug, Default, Hash)]
-pub(super) struct Early {
+#[derive(Clone, Debug, Hash)]
+pub(super) struct Early<R> {
     /// The messages, each with its size.
-    kept: Vec<(Incoming<Msg>, usize)>,
+    kept: Vec<(R, usize)>,
     /// The transfer and the commit index of the last page that the learner got.
     page: (u64, u64),
     /// The term and the index before the last gap that the replica was shown.
@@ -34,56 +31,63 @@ pub(super) struct Early {
     pub without: Option<Rule>,
 }
 
-impl Early {
+impl<R: Received<Message>> Early<R> {
+    pub fn new(without: Option<Rule>) -> Self {
+        Early { kept: Vec::new(), page: (0, 0), gap: None, without }
+    }
+
     /// Returns a message for the replica, drops it, or keeps it.
-    pub fn hold<S>(&mut self, state: &ReplicaState<S>, sent: Incoming<Msg>) -> Option<Box<Msg>> {
-        if !self.is_early(state, &sent.msg) {
-            return self.admits(state, &sent.msg).then_some(sent.msg);
+    pub fn hold<S>(&mut self, state: &replica::State<S>, sent: R) -> Option<R> {
+        let msg = sent.read().msg;
+        if !self.is_early(state, msg) {
+            return Some(self.pass(state, sent));
         }
         let is_full = self.kept.len() >= MAX_MESSAGES
             || self.kept.iter().map(|it| it.1).sum::<usize>() >= MAX_BYTES;
-        if is_full || self.kept.iter().any(|it| is_repeated(&it.0.msg, &sent.msg)) {
+        if is_full || self.kept.iter().any(|it| is_repeated(it.0.read().msg, msg)) {
             // The predecessor must get an answer, or it would report this replica as silent.
-            return matches!(*sent.msg, Msg::Update(_)).then_some(sent.msg);
+            return matches!(msg, Message::Update(_)).then_some(sent);
         }
-        let size = bytes(&sent.msg);
+        let size = bytes(msg);
         self.kept.push((sent, size));
-        self.show_gap(state, self.kept.len() - 1).map(|sent| sent.msg)
+        self.show_gap(state, self.kept.len() - 1)
     }
 
     /// Returns a copy of a kept update if the replica has yet to report the gap before it. Each gap
     /// is shown once, since the replica may ignore the update.
-    fn show_gap<S>(&mut self, state: &ReplicaState<S>, place: usize) -> Option<Incoming<Msg>> {
-        let (sent, gap) = (&self.kept[place].0, (state.progress.term, state.progress.said));
-        let is_unreported = matches!(*sent.msg, Msg::Update(_)) && state.early == 0;
+    fn show_gap<S>(&mut self, state: &replica::State<S>, place: usize) -> Option<R> {
+        let sent = &self.kept[place].0;
+        let gap = (state.progress.term, state.progress.said);
+        let is_unreported = matches!(sent.read().msg, Message::Update(_)) && state.early == 0;
         (is_unreported && self.gap.replace(gap) != Some(gap)).then(|| sent.clone())
     }
 
     /// Returns the replica, if any message waits for it.
     pub fn receiver(&self) -> Option<Id> {
-        self.kept.first().map(|it| it.0.dst)
+        self.kept.first().map(|it| it.0.read().dst)
     }
 
     /// Returns a message that is no longer early, or else one that shows the next gap.
-    pub fn release<S>(&mut self, state: &ReplicaState<S>) -> Option<Incoming<Msg>> {
-        while let Some(place) = self.kept.iter().position(|it| !self.is_early(state, &it.0.msg)) {
-            let (sent, _) = self.kept.remove(place);
-            if self.admits(state, &sent.msg) {
-                return Some(sent);
-            }
-        }
-        (0..self.kept.len()).find_map(|place| self.show_gap(state, place))
+    pub fn release<S>(&mut self, state: &replica::State<S>) -> Option<R> {
+        let Some(place) = self.kept.iter().position(|it| !self.is_early(state, it.0.read().msg))
+        else {
+            return (0..self.kept.len()).find_map(|place| self.show_gap(state, place));
+        };
+        let (sent, _) = self.kept.remove(place);
+        Some(self.pass(state, sent))
     }
 
-    fn is_early<S>(&self, state: &ReplicaState<S>, msg: &Msg) -> bool {
+    fn is_early<S>(&self, state: &replica::State<S>, msg: &Message) -> bool {
         match msg {
-            Msg::Update(update) => {
+            Message::Update(update) => {
                 update.index > state.progress.said + 1
                     && (update.term, update.term.epoch) == (state.progress.term, state.view.epoch)
                     && update.entry.bytes() > SMALL_BYTES
             }
-            Msg::Rows(rows) => cursor(state, rows.since).is_some_and(|after| rows.after > *after),
-            Msg::Changes(it) => {
+            Message::Rows(rows) => {
+                cursor(state, rows.since).is_some_and(|after| rows.after > *after)
+            }
+            Message::Changes(it) => {
                 cursor(state, it.since).is_some()
                     && it.from == state.committed + 1
                     && (it.since, state.committed + it.changes.len() as u64) > self.page
@@ -93,19 +97,19 @@ impl Early {
         }
     }
 
-    /// Returns whether the replica may handle a message now.
-    fn admits<S>(&mut self, state: &ReplicaState<S>, msg: &Msg) -> bool {
-        let Msg::Rows(rows) = msg else { return true };
-        if cursor(state, rows.since) != Some(&rows.after) {
-            return true; // it takes no rows from this page
+    /// Lets the replica have a message, and notes it if that is the learner's next page.
+    fn pass<S>(&mut self, state: &replica::State<S>, sent: R) -> R {
+        if let Message::Rows(rows) = sent.read().msg
+            && cursor(state, rows.since) == Some(&rows.after)
+        {
+            self.page = (rows.since, rows.committed);
         }
-        self.page = (rows.since, rows.committed);
-        rows.committed >= state.committed || self.without == Some(Rule::FreshPages)
+        sent
     }
 }
 
 /// Returns the last key that a learner has copied, while it copies rows in this transfer.
-fn cursor<S>(state: &ReplicaState<S>, transfer: u64) -> Option<&Option<Key>> {
+fn cursor<S>(state: &replica::State<S>, transfer: u64) -> Option<&Option<Key>> {
     let Some(Transfer::Learning { since, place: Cursor::After(after) }) = &state.transfer else {
         return None;
     };
@@ -113,23 +117,23 @@ fn cursor<S>(state: &ReplicaState<S>, transfer: u64) -> Option<&Option<Key>> {
 }
 
 /// Returns whether an early message adds nothing to one that is kept.
-fn is_repeated(kept: &Msg, msg: &Msg) -> bool {
+fn is_repeated(kept: &Message, msg: &Message) -> bool {
     match (kept, msg) {
-        (Msg::Update(kept), Msg::Update(update)) => kept.index == update.index,
-        (Msg::Changes(_), Msg::Changes(_)) => true,
+        (Message::Update(kept), Message::Update(update)) => kept.index == update.index,
+        (Message::Changes(_), Message::Changes(_)) => true,
         _ => false,
     }
 }
 
 /// Returns about how much data a message carries to a replica.
-pub(super) fn bytes(msg: &Msg) -> usize {
+pub(super) fn bytes(msg: &Message) -> usize {
     let size = |(key, row): &(Key, Row)| {
         ROW_BYTES + row.bytes() + if let Key::Data(key) = key { key.len() } else { 0 }
     };
     match msg {
-        Msg::Update(update) => update.entry.bytes(),
-        Msg::Rows(it) => it.rows.iter().map(size).sum(),
-        Msg::Changes(it) => it.changes.iter().flatten().map(size).sum(),
+        Message::Update(update) => update.entry.bytes(),
+        Message::Rows(it) => it.rows.iter().map(size).sum(),
+        Message::Changes(it) => it.changes.iter().flatten().map(size).sum(),
         _ => 0,
     }
 }

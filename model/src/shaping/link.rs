@@ -41,8 +41,11 @@ pub trait Network {
     /// Returns the longest round trip to any node. Unlike [`Self::link`], this is cheap.
     fn farthest(&self) -> Duration;
 
-    /// Returns whether every learner can take pages that were read ahead.
-    fn reads_ahead(&self) -> bool;
+    /// Returns whether a [`ChainShaping`](super::ChainShaping) may read pages ahead. A node tells
+    /// its replica the feature level instead.
+    fn reads_ahead(&self) -> bool {
+        false
+    }
 
     /// Returns the longest round trip to these actors.
     fn round_trip(&self, actors: impl IntoIterator<Item = Id>) -> Duration {

@@ -4,11 +4,10 @@ use super::backoff::Backoff;
 use super::link::{LONG, Network, ballot_end};
 use super::pages::Pages;
 use super::patience::Patience;
-use super::turns::Turns;
-use super::{Incoming, Shaping};
+use super::shaper::{Received, Shaper};
+use super::turns::{Rivals, Turns};
 use crate::coordinator;
 use crate::kv::Key;
-use crate::ring::msg::{Accept, Invoke, Prepare};
 use crate::ring::place::position;
 use crate::ring::{
     ActorState, Ballot, Message, Phase, ProposerState, RequestSlot, SPANS, Timer, View,
@@ -24,116 +23,97 @@ const MAX_WAIT: Duration = Duration::from_secs(1);
 /// The position after which a page starts.
 type Cursor = Option<(u64, Key)>;
 
-type Held = Incoming<Message>;
-
-/// The state of a ring's [`Shaping`].
-#[derive(Debug, Default)]
-pub struct RingShaper {
+/// The state of a ring's [`Shaper`].
+#[derive(Debug)]
+pub struct RingShaper<R, T = Turns> {
     backoff: Backoff,
     patience: Patience,
-    turns: Turns,
+    rivals: T,
     /// The writes that wait for their turn, by the time of their next check and their request slot.
     /// Each has the time at which it arrived.
-    writes: BTreeMap<(Duration, u32), (Duration, Held)>,
+    writes: BTreeMap<(Duration, u32), (Duration, R)>,
     /// The pages on their way, by epoch, newcomer and token range.
     pages: BTreeMap<(u64, Id, u64), Pages<Cursor>>,
 }
 
-impl RingShaper {
+impl<R> Default for RingShaper<R> {
+    fn default() -> Self {
+        Self::new(Turns::default())
+    }
+}
+
+impl<R, T> RingShaper<R, T> {
+    /// Creates a shaper that notes other gateways' writes in `rivals`.
+    pub fn new(rivals: T) -> Self {
+        RingShaper {
+            backoff: Backoff::default(),
+            patience: Patience::default(),
+            rivals,
+            writes: BTreeMap::new(),
+            pages: BTreeMap::new(),
+        }
+    }
+}
+
+impl<R: Received<Message>, T: Rivals> RingShaper<R, T> {
     /// Keeps a client's write until its turn, or returns it.
     fn await_turn(
         &mut self,
-        (arrived, sent): (Duration, Held),
+        (arrived, sent): (Duration, R),
         network: &impl Network,
         now: Duration,
-    ) -> Option<Held> {
-        if let Message::Invoke(invoke) = &*sent.msg
-            && let Some(turn) = self.later_turn(invoke, sent.dst, network, now)
-            && arrived + MAX_WAIT > now
-        {
-            self.writes.insert((turn, invoke.id.lane), (arrived, sent));
-            return None;
+    ) -> Option<R> {
+        let Envelope { dst, msg: Message::Invoke(invoke), .. } = sent.read() else {
+            return Some(sent);
+        };
+        let turn = self.rivals.turns().turn(&invoke.key, dst, network, now);
+        let Some(turn) = turn.filter(|turn| *turn > now && arrived + MAX_WAIT > now) else {
+            return Some(sent);
+        };
+        self.writes.insert((turn, invoke.id.lane), (arrived, sent));
+        None
+    }
+
+    /// Notes the attempts in a message, which may be those of distant rivals.
+    fn note_attempts(&mut self, msg: &Message, now: Duration) {
+        let mut note =
+            |key, ballot, is_accept| self.rivals.turns().note(key, ballot, is_accept, now);
+        match msg {
+            Message::Prepare(it) => note(&it.key, it.ballot, false),
+            Message::PrepareKeys(all) => {
+                all.iter().for_each(|it| note(&it.prepare.key, it.prepare.ballot, false));
+            }
+            _ => msg.proposals().iter().for_each(|it| note(&it.key, it.ballot, true)),
+        }
+    }
+
+    /// Implements [`Shaper::hold`], which needs no state.
+    #[inline]
+    pub(crate) fn admit(&mut self, sent: R, network: &impl Network, now: Duration) -> Option<R> {
+        let Envelope { src, msg, .. } = sent.read();
+        match msg {
+            Message::Invoke(invoke) if !invoke.op.is_read() => {
+                return self.await_turn((now, sent), network, now);
+            }
+            Message::Promise(promise) => {
+                self.patience.on_promises(src, [promise.ballot].into_iter(), now);
+            }
+            Message::PromiseKeys(answer) => {
+                self.patience.on_promises(src, answer.promises.iter().map(|it| it.ballot), now);
+            }
+            Message::Fetch(fetch) => {
+                let link = network.link(src).unwrap_or_default();
+                let pages = self.pages.get_mut(&(fetch.epoch, src, fetch.span.upto));
+                let is_needed = pages.is_none_or(|it| it.on_request(&fetch.after, link, now));
+                return is_needed.then_some(sent);
+            }
+            _ if network.farthest() >= LONG => self.note_attempts(msg, now),
+            _ => {}
         }
         Some(sent)
     }
 
-    fn later_turn(
-        &self,
-        invoke: &Invoke,
-        gateway: Id,
-        network: &impl Network,
-        now: Duration,
-    ) -> Option<Duration> {
-        self.turns.turn(&invoke.key, gateway, network, now).filter(|turn| *turn > now)
-    }
-
-    /// Treats each key of a group like a single one. A write that has to wait leaves its group.
-    fn shape_group(
-        &mut self,
-        Envelope { src, dst, msg }: Envelope<&mut Message>,
-        network: &impl Network,
-        now: Duration,
-    ) {
-        match msg {
-            _ if network.farthest() < LONG => {}
-            Message::PrepareKeys(prepares) => {
-                for Prepare { key, ballot, .. } in prepares.iter().map(|it| &it.prepare) {
-                    self.turns.note(key, *ballot, false, now);
-                }
-            }
-            Message::AcceptKeys(accepts) => {
-                accepts.iter().for_each(|it| self.turns.note(&it.key, it.ballot, true, now));
-            }
-            Message::InvokeKeys(invokes) => invokes.retain(|invoke| {
-                let Some(turn) = self.later_turn(invoke, dst, network, now) else { return true };
-                let msg = Box::new(Message::Invoke(invoke.clone()));
-                self.writes.insert((turn, invoke.id.lane), (now, Envelope { src, dst, msg }));
-                false
-            }),
-            _ => {}
-        }
-    }
-
-    /// Implements [`Shaping::hold`], which needs no state.
-    #[inline]
-    pub(crate) fn admit(
-        &mut self,
-        mut sent: Held,
-        network: &impl Network,
-        now: Duration,
-    ) -> Option<Box<Message>> {
-        match &mut *sent.msg {
-            Message::Prepare(Prepare { key, ballot, .. }) if network.farthest() >= LONG => {
-                self.turns.note(key, *ballot, false, now);
-            }
-            Message::Accept(Accept { key, ballot, .. }) if network.farthest() >= LONG => {
-                self.turns.note(key, *ballot, true, now);
-            }
-            Message::Invoke(invoke) if !invoke.op.is_read() => {
-                return self.await_turn((now, sent), network, now).map(|sent| sent.msg);
-            }
-            Message::Promise(promise) => {
-                self.patience.on_promises(sent.src, [promise.ballot].into_iter(), now);
-            }
-            Message::PromiseKeys(answer) => {
-                self.patience.on_promises(
-                    sent.src,
-                    answer.promises.iter().map(|it| it.ballot),
-                    now,
-                );
-            }
-            Message::Fetch(fetch) => {
-                let link = network.link(sent.src).unwrap_or_default();
-                let pages = self.pages.get_mut(&(fetch.epoch, sent.src, fetch.span.upto));
-                let is_needed = pages.is_none_or(|it| it.on_request(&fetch.after, link, now));
-                return is_needed.then_some(sent.msg);
-            }
-            msg => self.shape_group(Envelope { src: sent.src, dst: sent.dst, msg }, network, now),
-        }
-        Some(sent.msg)
-    }
-
-    /// Implements [`Shaping::postpone`] for the resends and the backoff of the gateway `id`, which
+    /// Implements [`Shaper::postpone`] for the resends and the backoff of the gateway `id`, which
     /// has this view and these request slots.
     pub(crate) fn postpone_in_gateway(
         &mut self,
@@ -155,19 +135,22 @@ impl RingShaper {
         let percent = 200 + (set.end - set.start).subsec_nanos() % 400;
         let blind =
             (network.farthest() >= LONG).then(|| set.start + link.round_trip * percent / 100);
-        Some(self.turns.turn(&pending.key, id, network, now).or(blind)?.min(set.start + MAX_WAIT))
+        let turn = self.rivals.turns().turn(&pending.key, id, network, now);
+        Some(turn.or(blind)?.min(set.start + MAX_WAIT))
     }
 }
 
-impl<S> Shaping<ActorState<S>, Message, Timer> for RingShaper {
+impl<S, R: Received<Message>, T: Rivals> Shaper<ActorState<S>, Message, Timer, R>
+    for RingShaper<R, T>
+{
     #[inline]
     fn hold(
         &mut self,
         _: &ActorState<S>,
-        sent: Held,
+        sent: R,
         network: &impl Network,
         now: Duration,
-    ) -> Option<Box<Message>> {
+    ) -> Option<R> {
         self.admit(sent, network, now)
     }
 
@@ -187,7 +170,7 @@ impl<S> Shaping<ActorState<S>, Message, Timer> for RingShaper {
         _: &dyn Fn(Id) -> Option<&'a ActorState<S>>,
         network: &impl Network,
         now: Duration,
-    ) -> Option<Held> {
+    ) -> Option<R> {
         while let Some(first) = self.writes.first_entry().filter(|it| it.key().0 <= now) {
             let write = first.remove();
             if let Some(sent) = self.await_turn(write, network, now) {

@@ -11,6 +11,7 @@ use crate::ring::Ballot;
 use crate::ring::place::position;
 use stateright::actor::Id;
 use std::collections::BTreeMap;
+use std::ops::DerefMut;
 use std::time::Duration;
 
 /// For how many round trips a gateway counts as a writer of a key.
@@ -22,13 +23,26 @@ const MEMORY: Duration = Duration::from_secs(1);
 /// Maximum number of keys that are remembered.
 const MAX_KEYS: usize = 4096;
 
+/// Access to a node's [`Turns`], which its shaper shares with its client.
+pub trait Rivals {
+    fn turns(&mut self) -> impl DerefMut<Target = Turns>;
+}
+
+impl Rivals for Turns {
+    fn turns(&mut self) -> impl DerefMut<Target = Turns> {
+        self
+    }
+}
+
 /// The recent attempts that a node's replica has seen.
 #[derive(Debug, Default)]
-pub(super) struct Turns {
+pub struct Turns {
     /// By the position of the key. Two keys with one position would only delay each other.
     keys: BTreeMap<u64, Writers>,
     /// When to forget idle keys.
     purge: Duration,
+    /// When the last request arrived.
+    latest: Duration,
 }
 
 #[derive(Debug, Default)]
@@ -42,8 +56,15 @@ struct Writers {
 }
 
 impl Turns {
+    /// Returns whether the gateway `own` may have to wait for its turn to write a key. The shaper
+    /// holds only single writes, so such a key stays out of groups.
+    pub fn may_delay(&self, key: &Key, own: Id, network: &impl Network) -> bool {
+        self.turn(key, own, network, self.latest) > Some(self.latest)
+    }
+
     /// Records a `Prepare` or an `Accept`.
-    pub fn note(&mut self, key: &Key, ballot: Ballot, is_accept: bool, now: Duration) {
+    pub(super) fn note(&mut self, key: &Key, ballot: Ballot, is_accept: bool, now: Duration) {
+        self.latest = now;
         let is_full = self.keys.len() >= MAX_KEYS;
         if is_full || now >= self.purge {
             // Keys with one writer make room first.
@@ -63,7 +84,7 @@ impl Turns {
 
     /// Returns when the gateway `own` may begin an attempt, or should ask again. Returns `None` if
     /// it has no distant rival.
-    pub fn turn(
+    pub(super) fn turn(
         &self,
         key: &Key,
         own: Id,

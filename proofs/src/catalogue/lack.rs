@@ -1,6 +1,6 @@
 //! Applies a mutant's defect to the actors of a model.
 
-use crate::chain::world::ChainModel;
+use crate::chain::access::ChainModel;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::state::Internable;
@@ -9,7 +9,7 @@ use crate::ring::actor::{Model as RingModel, NodeActor};
 use crate::ring::traffic::Traffic;
 use crate::witness::world::Node;
 use crate::{chain, machine, ring};
-use chainring_model::chain::{ChainActor, Msg as ChainMsg, Replica};
+use chainring_model::chain::{Actor as ChainRole, Message as ChainMsg, Replica};
 use chainring_model::coordinator::Msg::Accepted;
 use chainring_model::prune::Prune;
 use chainring_model::ring::{Message as RingMsg, Script};
@@ -35,7 +35,7 @@ impl Lack {
 
     /// Builds a chain model with this defect.
     pub fn chain(self, setup: &chain::Setup, pruning: Pruning) -> ChainModel {
-        self.apply(setup.model(self.mechanisms, pruning), break_in_chain)
+        self.apply(setup.node_model(self.mechanisms, pruning), break_in_chain)
     }
 
     /// Builds a ring model with this defect.
@@ -75,11 +75,11 @@ pub(super) fn break_in_chain(model: ChainModel, rule: Rule) -> ChainModel {
         return model.sending_early(|_, it| matches!(it.msg, ChainMsg::Views(Accepted(_))));
     }
     model.each_actor(|actor| {
-        if let ChainActor::Replica(replica) = actor {
+        if let ChainRole::Replica(replica) = actor {
             let broken = replica.clone().breaking(rule);
             *replica = machine::breaking(rule).into_iter().fold(broken, Replica::executing);
         }
-        if let ChainActor::Coordinator(coordinator) = actor {
+        if let ChainRole::Coordinator(coordinator) = actor {
             *coordinator = coordinator.clone().breaking(rule);
         }
     })

@@ -84,7 +84,10 @@ impl Entry {
             Subject::Chain(setup) => {
                 let owned = setup.clone();
                 let finished = move |model: &_, state: &_| owned.is_finished(model, state);
-                question.ask(|| lacks.apply(model_of!(setup), lack::break_in_chain), finished)
+                let model = || {
+                    model_of!(setup.node_model(mechanisms, pruning), setup.node_fair(mechanisms))
+                };
+                question.ask(|| lacks.apply(model(), lack::break_in_chain), finished)
             }
             Subject::Ring(setup) => {
                 let traffic = self.traffic(setup);

@@ -98,7 +98,7 @@ pub(super) use told_committed::told_committed;
 pub use update_propagation::update_propagation;
 pub use vouched::vouched;
 
-use crate::chain::world::World;
+use crate::chain::access::World;
 use stateright::Property;
 
 /// Returns the chain's safety properties, and *no dead end*. Models with coordinators add

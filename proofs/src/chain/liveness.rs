@@ -21,93 +21,104 @@
 //!   propose the same view. (These models have one coordinator. The coordinators' own models cover
 //!   consensus among several.)
 
+use super::access::{
+    Action, AnyActor, ChainModel, FIRST_EPOCH, ProofActor, SystemAccess, World, have_finished,
+    newest,
+};
 use super::reductions::{awaits_end, measured};
 use super::setup::{Client, CrashTargets, Fault, PermanentFaults, Retention, Setup, Stored};
-use super::world::{ChainModel, FIRST_EPOCH, ProofActor, System, newest};
 use crate::checker::entry::{Entry, Steps};
-use crate::checker::intern::Interned;
 use crate::checker::liveness::{Deed, DeedOf, Fair};
+use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
-use crate::checker::state::CheckedState;
+use crate::checker::state::{CheckedState, System, opened};
 use crate::claim::Claim;
-use crate::history::History;
+use crate::history::{History, Recorder};
 use chainring_model::Without;
-use chainring_model::chain::{ChainActor, ChainState, Msg, Report, Timer, View};
+use chainring_model::chain::{ActorState, Message, Report, Timer, View};
 use chainring_model::coordinator;
 use chainring_model::kv::Op;
-use stateright::actor::{ActorModelAction, Id};
-use std::sync::Arc;
+use stateright::actor::{ActorModelAction, Envelope, Id};
 
-type State = CheckedState<ProofActor, History>;
+type State<A> = CheckedState<A, History>;
 
 impl Setup {
     /// Builds the liveness model, with its fairness assumptions and properties.
-    pub fn fair(&self, mechanisms: Without) -> (ChainModel, Fair<ProofActor, History>) {
-        let mut model = self.model(mechanisms, Pruning::Senders);
+    pub(crate) fn node_fair(&self, mechanisms: Without) -> (ChainModel, Fair<ProofActor, History>) {
+        self.build_fair(mechanisms)
+    }
+
+    /// Builds the liveness model of a node's actor, or of the released one.
+    pub(crate) fn build_fair<A: AnyActor>(
+        &self,
+        mechanisms: Without,
+    ) -> (Checked<A, History>, Fair<A, History>)
+    where
+        History: Recorder<A::Msg>,
+        System<A, History>: SystemAccess,
+        Checked<A, History>: World<State = State<A>>,
+    {
+        let mut model = self.build::<A>(mechanisms, Pruning::Senders);
         if self.coordinators > 0 {
             let this = self.clone();
-            model = model.scope(move |system, action| this.is_fair_step(system, action));
+            model = model.scope(move |system, action| {
+                this.is_fair_step(system, &system.crashed, &A::action(action))
+            });
             model = model.measured(measured);
         }
         if self.absent.announcements {
             // Unlike in other models, heartbeats may be lost. Lease grants still arrive
             // immediately.
             model = model.local(|envelope| {
-                let is_a_grant = matches!(envelope.msg, Msg::Views(coordinator::Msg::Lease(_)));
+                let msg = A::message(envelope);
+                let is_a_grant = matches!(msg, Message::Views(coordinator::Msg::Lease(_)));
                 is_a_grant
-                    || matches!(envelope.msg, Msg::Opened(_) | Msg::Invoke(_) | Msg::Return(_))
+                    || matches!(msg, Message::Opened(_) | Message::Invoke(_) | Message::Return(_))
             });
         }
         let this = self.clone();
-        let mut fair = Fair::new(move |state: &State, deed: &DeedOf<ProofActor>| {
-            this.is_due(&state.system, deed)
+        let mut fair = Fair::new(move |state: &State<A>, deed: &DeedOf<A>| {
+            this.is_due::<A>(&state.system.crashed, deed)
         });
-        fair = fair.instant(|msg| matches!(msg, Msg::Views(coordinator::Msg::Ask(_))));
+        fair = fair.instant(|msg| {
+            // An `Ask` means the same between any two actors.
+            let sent = Envelope { src: Id::from(0), dst: Id::from(1), msg };
+            matches!(A::message(sent), Message::Views(coordinator::Msg::Ask(_)))
+        });
         if self.decoded().faulty_disk.is_some() {
             let this = self.clone();
-            let is_open = move |state: &State| this.is_undetected(&state.system);
+            let is_open = move |state: &State<A>| this.is_undetected(&state.system);
             return (model, fair.claim(Claim::OlderCopiesFound, is_open));
         }
-        let scripts: Arc<[ProofActor]> = model.actors().to_vec().into();
-        let is_waiting = move |state: &State| {
-            let states = scripts.iter().zip(&state.system.actor_states);
-            !states.into_iter().all(|(actor, state)| match (actor, &**state) {
-                (ChainActor::Script(script), ChainState::Script(state)) => {
-                    script.is_finished(state)
-                }
-                _ => true,
-            })
-        };
+        let actors = World::actors(&model).into_owned();
+        let is_waiting = move |state: &State<A>| !have_finished(&actors, &state.system);
         if !self.clients.is_empty() {
             fair = fair.claim(Claim::OperationsEnd, is_waiting);
         }
         if self.coordinators > 0 && (self.views > 0 || self.may_members_crash()) {
-            fair = fair.claim(Claim::SuspicionsEnd, |state: &State| is_suspecting(&state.system));
+            fair =
+                fair.claim(Claim::SuspicionsEnd, |state: &State<A>| is_suspecting(&state.system));
         }
         if self.coordinators > 0 {
-            fair = fair.claim(Claim::ViewsKnown, |state: &State| has_stale_view(&state.system));
+            fair = fair.claim(Claim::ViewsKnown, |state: &State<A>| has_stale_view(&state.system));
         }
         if self.joiners > 0 || self.views > 0 && !self.absent.crashed {
             let this = self.clone();
-            fair = fair.claim(Claim::LearnersJoin, move |state: &State| {
-                this.has_replica_outside_chain(&state.system)
+            fair = fair.claim(Claim::LearnersJoin, move |state: &State<A>| {
+                this.has_replica_outside_chain(&state.system, &state.system.crashed)
             });
         }
         (model, fair)
     }
 
     /// Returns whether an action is within the bounds that the [module](self) lists.
-    fn is_fair_step(
-        &self,
-        system: &System,
-        action: &ActorModelAction<Interned<Msg>, Timer, ()>,
-    ) -> bool {
-        let state = |id: Id| &*system.actor_states[usize::from(id)];
+    fn is_fair_step(&self, system: &impl SystemAccess, crashed: &[bool], action: &Action) -> bool {
+        let state = |id: Id| system.state(id);
         match action {
             ActorModelAction::Deliver { src, dst, msg } => match (state(*dst), &**msg) {
                 (
-                    ChainState::Coordinator(state),
-                    Msg::Views(coordinator::Msg::Report(Report::Silent { .. })),
+                    ActorState::Coordinator(state),
+                    Message::Views(coordinator::Msg::Report(Report::Silent { .. })),
                 ) => {
                     self.allows_false_suspicion(&state.decided)
                         || state.decided.learner() == Some(*src)
@@ -115,7 +126,7 @@ impl Setup {
                 _ => true,
             },
             ActorModelAction::Timeout(id, timer) => match (timer, state(*id)) {
-                (Timer::Heartbeat, ChainState::Replica(state)) => {
+                (Timer::Heartbeat, ActorState::Replica(state)) => {
                     let is_numbered =
                         state.view.chain.contains(id) || state.view.learner() == Some(*id);
                     let is_settled =
@@ -128,10 +139,10 @@ impl Setup {
                 (Timer::Lapse(_), _) => {
                     self.view().coordinators.iter().any(|other| awaits_end(system, *other, *id))
                 }
-                (Timer::Views(timer), ChainState::Coordinator(state)) => match timer {
+                (Timer::Views(timer), ActorState::Coordinator(state)) => match timer {
                     coordinator::Timer::Suspect(member) => {
                         let remains = |id: &Id| id != member && !state.suspects.contains(id);
-                        let is_down = system.crashed[usize::from(*member)];
+                        let is_down = crashed[usize::from(*member)];
                         self.may_be_suspected(*member)
                             && state.proposal.is_none()
                             && state.decided.chain.iter().any(remains)
@@ -179,12 +190,12 @@ impl Setup {
     }
 
     /// Returns whether weak fairness applies to an event.
-    fn is_due(&self, system: &System, deed: &DeedOf<ProofActor>) -> bool {
+    fn is_due<A: AnyActor>(&self, crashed: &[bool], deed: &DeedOf<A>) -> bool {
         use coordinator::{Msg::Heartbeat, Msg::Install, Timer::Suspect};
         match deed {
             Deed::Syncs(_) => true,
             Deed::Fires(_, Timer::Deadline(_)) | Deed::Crashes(..) => false,
-            Deed::Fires(_, Timer::Views(Suspect(member))) => system.crashed[usize::from(*member)],
+            Deed::Fires(_, Timer::Views(Suspect(member))) => crashed[usize::from(*member)],
             Deed::Fires(..) => true,
             Deed::Recovers(id) => !self.absent.crashed || usize::from(*id) >= self.all_replicas(),
             // Messages always arrive here: the first probe for a rolled-back disk, and its reply,
@@ -193,26 +204,27 @@ impl Setup {
             // The last allowed heartbeat represents all later heartbeats, so it is delivered
             // infinitely often.
             Deed::Arrives(envelope) => {
-                if let Msg::Views(Heartbeat(heartbeat)) = &*envelope.msg {
+                let msg = A::message(opened(envelope));
+                if let Message::Views(Heartbeat(heartbeat)) = msg {
                     return heartbeat.n > self.heartbeats;
                 }
-                matches!(&*envelope.msg, Msg::Views(Install(_))) && !self.absent.announcements
+                matches!(msg, Message::Views(Install(_))) && !self.absent.announcements
             }
         }
     }
 
     /// Returns whether a running replica is outside the newest chain.
-    fn has_replica_outside_chain(&self, system: &System) -> bool {
+    fn has_replica_outside_chain(&self, system: &impl SystemAccess, crashed: &[bool]) -> bool {
         let Some(newest) = newest(system) else { return false };
         let mut replicas = (0..self.all_replicas()).map(Id::from);
-        replicas.any(|id| !newest.chain.contains(&id) && !system.crashed[usize::from(id)])
+        replicas.any(|id| !newest.chain.contains(&id) && !crashed[usize::from(id)])
     }
 }
 
 /// Returns whether a coordinator suspects a member of the view that it follows.
-fn is_suspecting(system: &System) -> bool {
-    system.actor_states.iter().any(|state| match &**state {
-        ChainState::Coordinator(state) => {
+fn is_suspecting(system: &impl SystemAccess) -> bool {
+    system.states().any(|state| match state {
+        ActorState::Coordinator(state) => {
             state.suspects.iter().any(|id| state.decided.chain.contains(id))
         }
         _ => false,
@@ -220,13 +232,13 @@ fn is_suspecting(system: &System) -> bool {
 }
 
 /// Returns whether a running gateway, member or learner has not installed the newest view.
-fn has_stale_view(system: &System) -> bool {
+fn has_stale_view(system: &impl SystemAccess) -> bool {
     let Some(newest) = newest(system) else { return false };
     let concerns = |id: Id| newest.chain.contains(&id) || newest.learner() == Some(id);
-    system.actor_states.iter().enumerate().any(|(id, state)| match &**state {
-        ChainState::Replica(state) => concerns(Id::from(id)) && state.view.epoch < newest.epoch,
-        ChainState::Gateway(state) => state.view.epoch < newest.epoch,
-        ChainState::Stopped | ChainState::Coordinator(_) | ChainState::Script(_) => false,
+    system.states().enumerate().any(|(id, state)| match state {
+        ActorState::Replica(state) => concerns(Id::from(id)) && state.view.epoch < newest.epoch,
+        ActorState::Gateway(state) => state.view.epoch < newest.epoch,
+        _ => false,
     })
 }
 

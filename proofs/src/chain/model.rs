@@ -1,31 +1,73 @@
 //! Builds the model for a chain configuration.
 
+use super::access::{
+    AnyActor, ChainModel, ProofStore, SystemAccess, World, decided, finished, installed, members,
+};
 use super::invariants::{leases_end, may_leave_early, nothing_given_up, of_chain};
 use super::reached::failover;
-use super::reductions::{Senders, equivalent_senders, is_in_order, is_unseen, measured};
+use super::reductions::{Senders, arrives_unseen, may_come_now, measured};
 use super::setup::Setup;
-use super::world::{
-    ChainModel, ProofActor, ProofStore, System, World, decided, finished, installed, members,
-};
+use crate::checker::checked::ActionOf;
 use crate::checker::intern::Interned;
 use crate::checker::memo::Remembered;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::run::{Options, Report, run};
-use crate::checker::state::Saves;
+use crate::checker::state::{CheckedState, Saves, System, opened};
 use crate::claim::{Claim, without};
-use crate::history::{Decisions, History};
+use crate::history::{Decisions, History, Recorder};
 use crate::machine::INTACT;
-use crate::refinement::{self, Mapping};
-use chainring_model::chain::{self, Timer};
+use crate::refinement::Mapping;
+use chainring_model::chain::Message;
 use chainring_model::{Mechanism, Mechanisms, Without};
-use stateright::actor::{ActorModelAction, Id};
+use stateright::Property;
+use stateright::actor::{Envelope, Id};
 
 impl Setup {
-    /// Builds the model for this configuration, with its properties.
-    pub fn model(&self, mechanisms: Without, pruning: Pruning) -> ChainModel {
-        let mut model =
-            Checked::new(self.history()).crashes(self.crashes, self.mortal()).pruning(pruning);
+    /// Builds the model of a node's actor for this configuration, with its properties.
+    pub(crate) fn node_model(&self, mechanisms: Without, pruning: Pruning) -> ChainModel {
+        self.build(mechanisms, pruning)
+    }
+
+    /// Builds the model of a node's actor, or of the released one.
+    pub(crate) fn build<A: AnyActor>(
+        &self,
+        mechanisms: Without,
+        pruning: Pruning,
+    ) -> Checked<A, History>
+    where
+        History: Recorder<A::Msg>,
+        System<A, History>: SystemAccess,
+        Checked<A, History>: World<State = CheckedState<A, History>>,
+    {
+        let (actors, stores): (Vec<_>, Vec<_>) = self.roles(mechanisms).into_iter().unzip();
+        let model = self.with_faults(Checked::new(self.history()).pruning(pruning), mechanisms);
+        let mut model = self.with_reductions(model, Senders::of(&actors));
+        for (actor, store) in actors.into_iter().zip(stores) {
+            model = model.actor(A::from(actor), store);
+        }
+        let model = self.claims().into_iter().fold(model, Checked::property);
+        let mapping: Mapping<A> = if self.has_only_operations() {
+            |call, steps| A::map(call, None, steps)
+        } else {
+            |call, steps| A::map(call, Some(INTACT), steps)
+        };
+        let model = model.refining(mapping, mechanisms).persisting_before_sending(may_leave_early);
+        let reached = self.reached.iter().map(|reached| reached.property());
+        let reached = reached.chain(super::models::shows_failover(self).then(failover));
+        reached.fold(model, Checked::property)
+    }
+
+    /// Adds the crashes, the slow disks, the loss, and the messages that are in flight at first.
+    fn with_faults<A: AnyActor>(
+        &self,
+        model: Checked<A, History>,
+        mechanisms: Without,
+    ) -> Checked<A, History>
+    where
+        History: Recorder<A::Msg>,
+    {
+        let mut model = model.crashes(self.crashes, self.mortal());
         model = model.processes(self.processes()).slow_disks(self.slow());
         if self.decoded().all_disks_slow {
             model = model.slow_disks_everywhere();
@@ -39,36 +81,30 @@ impl Setup {
         if self.disks_lost {
             model = model.losing_disks(!mechanisms.has(Mechanism::StoreRequired));
         }
-        if self.plan().is_some() {
-            model = self.with_plan(model);
-        } else if !self.decoded().force_removed.is_empty() {
-            model = model.in_flight(self.force_remove_requests());
-        }
-        if self.anew {
-            model = model.in_flight([self.rebootstrap_request()]);
-        }
-        if self.behind {
-            model = model.in_flight([self.late_view()]);
-        }
         if self.voted {
-            let second = self.view().coordinators[1];
-            model = model.last_to_start(second).in_flight(self.late_grants_and_promise());
+            model = model.last_to_start(self.view().coordinators[1]);
         }
-        if self.granted {
-            model = model.in_flight([self.late_grant()]);
-        }
-        if self.overtaken {
-            model = model.in_flight([self.late_ballot()]);
-        }
-        if self.late {
-            model = model.in_flight(self.late_update());
-        }
-        model = model.in_flight(self.finding().into_iter().chain(self.leave_requests()));
+        let wrap = |Envelope { src, dst, msg }| Some(Envelope { src, dst, msg: A::wrap(msg)? });
+        model.in_flight(self.in_flight().into_iter().filter_map(wrap))
+    }
+
+    /// Adds the bounds, the reductions, and what the history records besides messages.
+    fn with_reductions<A: AnyActor>(
+        &self,
+        model: Checked<A, History>,
+        senders: Senders,
+    ) -> Checked<A, History>
+    where
+        History: Recorder<A::Msg>,
+        System<A, History>: SystemAccess,
+    {
         let this = self.clone();
-        model = model.local(move |envelope| this.is_local(envelope));
+        let mut model = model.local(move |sent| {
+            this.is_local(Envelope { src: sent.src, dst: sent.dst, msg: A::message(sent) })
+        });
         if self.coordinators > 0 {
             let this = self.clone();
-            model = model.scope(move |system, action| this.is_in_scope(system, action));
+            model = model.scope(move |system, action| this.is_in_scope(system, &A::action(action)));
             model = model.witness(witness).measured(measured);
         }
         if self.has_listener() {
@@ -78,25 +114,30 @@ impl Setup {
             model = model.unbounded().pruning(Pruning::Off); // walks use no reductions
         }
         if !self.lossy {
-            model = model.unseen(is_unseen).persistent_set(|system, actions| {
-                actions.retain(|action| action.step().is_none_or(|step| is_in_order(system, step)));
+            model = model.unseen(|state, it| {
+                arrives_unseen(A::state(state), it.dst, A::message(opened(it)))
+            });
+            model = model.persistent_set(|system, actions| {
+                let is_due = |step: &ActionOf<A>| may_come_now(system, &A::action(step));
+                actions.retain(|action| action.step().is_none_or(is_due));
             });
         }
-        let (actors, stores): (Vec<_>, Vec<_>) = self.actors(mechanisms).into_iter().unzip();
-        let senders = Senders::among(&actors);
         let this = self.clone();
-        model = model.equivalent_senders(move |it| {
-            let is_told_apart = matches!(*it.msg, chain::Msg::Views(_)) && this.is_informed(it.dst);
-            equivalent_senders(senders, &it.msg).filter(|_| !is_told_apart)
-        });
-        for (actor, store) in actors.into_iter().zip(stores) {
-            model = model.actor(actor, store);
-        }
-        if self.is_rebootstrap_disputed() {
-            model = model.property(nothing_given_up());
-        }
-        let reached = self.reached.iter().map(|reached| reached.property());
-        let reached = reached.chain(super::models::shows_failover(self).then(failover));
+        model.equivalent_senders(move |it| {
+            let msg = A::message(opened(it));
+            let is_told_apart = matches!(msg, Message::Views(_)) && this.is_informed(it.dst);
+            senders.equivalent(msg).filter(|_| !is_told_apart)
+        })
+    }
+
+    /// Returns the safety properties, with the reachability checks that follow from the scenario.
+    fn claims<A: AnyActor>(&self) -> Vec<Property<Checked<A, History>>>
+    where
+        History: Recorder<A::Msg>,
+        Checked<A, History>: World<State = CheckedState<A, History>>,
+    {
+        let mut claims = self.goals_of_plan();
+        claims.extend(self.is_rebootstrap_disputed().then(nothing_given_up));
         // Losing disks destroys copies, and may leave the chain stuck for good.
         let resting = [Claim::NoDeadEnd, Claim::Copies];
         let not_claimed = match (self.disks_lost, self.ends_early) {
@@ -106,15 +147,8 @@ impl Setup {
         };
         let leases = (self.coordinators > 0).then(leases_end);
         let claimed = without(of_chain().into_iter().chain(leases).collect(), not_claimed);
-        let claimed = self.with_claims_of_batches(self.adjust_claims_for_faults(claimed));
-        let model = claimed.into_iter().fold(model, Checked::property);
-        let mapping: Mapping<ProofActor> = if self.has_only_operations() {
-            |call, steps| refinement::chain::map(call, None, steps)
-        } else {
-            |call, steps| refinement::chain::map(call, Some(INTACT), steps)
-        };
-        let model = model.refining(mapping, mechanisms);
-        reached.fold(model.persisting_before_sending(may_leave_early), Checked::property)
+        claims.extend(self.with_claims_of_batches(self.adjust_claims_for_faults(claimed)));
+        claims
     }
 
     /// Returns whether all clients have finished and, if the chain must grow, it has grown.
@@ -130,7 +164,7 @@ impl Setup {
 
     /// Model-checks this configuration, with the protocol mechanism `lacks` disabled if given.
     pub fn check(&self, lacks: Option<Mechanism>, pruning: Pruning, options: &Options) -> Report {
-        run(|| self.model(Without(lacks), pruning), options)
+        run(|| self.node_model(Without(lacks), pruning), options)
     }
 }
 
@@ -143,11 +177,14 @@ static CHANGES_VIEW: Remembered<Saves<ProofStore>, bool> = Remembered::new(|save
 });
 
 /// Records a step's view changes in the history.
-fn witness<Msg>(
-    before: &System,
-    _: Option<&ActorModelAction<Msg, Timer, ()>>,
-    after: &System,
-) -> Option<History> {
+fn witness<A: AnyActor>(
+    before: &System<A, History>,
+    _: Option<&ActionOf<A>>,
+    after: &System<A, History>,
+) -> Option<History>
+where
+    History: Recorder<A::Msg>,
+{
     if !after.saved_since(before).any(|saves| CHANGES_VIEW.of(saves)) {
         return None;
     }
@@ -166,11 +203,14 @@ fn witness<Msg>(
 }
 
 /// Records a step's view changes, and resets the commit listeners of crashed replicas.
-fn record_step_with_listener<Msg>(
-    before: &System,
-    action: Option<&ActorModelAction<Msg, Timer, ()>>,
-    after: &System,
-) -> Option<History> {
+fn record_step_with_listener<A: AnyActor>(
+    before: &System<A, History>,
+    action: Option<&ActionOf<A>>,
+    after: &System<A, History>,
+) -> Option<History>
+where
+    History: Recorder<A::Msg>,
+{
     let down = after.crashed.iter().enumerate().filter(|(_, is_down)| **is_down);
     down.fold(witness(before, action, after), |noted, (id, _)| {
         noted.as_ref().unwrap_or(&after.history).without_listener_of(Id::from(id)).or(noted)

@@ -1115,6 +1115,17 @@ fn grows() -> Vec<Named> {
                 .reached([Appended, LearnerDropped, HandedOver, LearnerLags, Buried]),
         ),
         entry(
+            "grow-ahead",
+            "a tail reads pages ahead, from any moment and at any pace, while a key is deleted",
+            Setup {
+                hears_late: true,
+                ..Setup::new(1, [Client::new([Op::Delete]).on(0, "y")])
+                    .stored(Stored::Values)
+                    .teaching(1)
+                    .reached([HandedOver, LearnerLags, Buried])
+            },
+        ),
+        entry(
             "grow-batch",
             "two clients change two keys, and a learner gets both changes in one message",
             Setup::new(1, [Client::new([Op::Increment(1)]), Client::new([Op::Delete]).on(0, "y")])

@@ -8,9 +8,9 @@
 //! The model executes none of the real clients' batches. A logged batch counts as a write that may
 //! take effect at any time; any other batch counts as lost.
 
+use super::access::{FIRST_EPOCH, ProofActor, ProofStore, System};
 use super::reductions::measured;
 use super::setup::{Client, CrashTargets, Setup};
-use super::world::{FIRST_EPOCH, ProofActor, ProofStore, System};
 use crate::checker::intern::Interned;
 use crate::checker::reduce::Pruning;
 use crate::checker::run::{Options, Report, Search, run};
@@ -19,10 +19,8 @@ use crate::claim::Claim;
 use crate::history::History;
 use crate::picture::Picture;
 use chainring_model::chain::msg::Opened;
-use chainring_model::chain::{
-    ChainState, GatewayState, Key, Msg, Nested, ReplicaState, Row, ScriptState, Timer,
-};
-use chainring_model::coordinator::CoordinatorState;
+use chainring_model::chain::{ActorState, Key, Message, Row, ScriptState, Timer, gateway};
+use chainring_model::internal::with_store;
 use chainring_model::kv::{self, Op, OpId, Table, Value};
 use chainring_model::store::Store;
 use chainring_model::{Mechanism, Without};
@@ -38,13 +36,13 @@ pub use self::{ClusterSnapshot as Moment, SearchBounds as Future};
 #[derive(Clone, Debug, Default)]
 pub struct ClusterSnapshot {
     /// Each actor's state, or its last state if its node was killed.
-    states: BTreeMap<Id, ChainState<ProofStore>>,
+    states: BTreeMap<Id, ActorState<ProofStore>>,
     /// The actors whose nodes are down.
     down: BTreeSet<Id>,
     /// The pending timers, in the order in which they were set.
     timers: Vec<(Id, Timer, Range<Duration>)>,
     /// The messages in flight.
-    under_way: Vec<Envelope<Msg>>,
+    under_way: Vec<Envelope<Message>>,
 }
 
 /// The bounds of a search from a snapshot.
@@ -69,13 +67,13 @@ impl ClusterSnapshot {
     ///
     /// # Errors
     /// When the actor's store has too many rows to explore.
-    pub fn believes<S: Store<Key, Row>>(
+    pub fn add_actor<S: Store<Key, Row>>(
         &mut self,
         id: Id,
-        state: &ChainState<S>,
+        state: ActorState<S>,
         runs: bool,
     ) -> Result<(), String> {
-        self.states.insert(id, to_model_state(state)?);
+        self.states.insert(id, with_store(state, |store| copied(&store))?);
         if !runs {
             self.down.insert(id);
         }
@@ -88,7 +86,7 @@ impl ClusterSnapshot {
     }
 
     /// Adds a message in flight.
-    pub fn send(&mut self, src: Id, dst: Id, msg: Msg) {
+    pub fn add_message(&mut self, src: Id, dst: Id, msg: Message) {
         self.under_way.push(Envelope { src, dst, msg });
     }
 
@@ -106,7 +104,7 @@ impl ClusterSnapshot {
         let setup = self.setup(future)?;
         let system = self.system(&setup, Without(lacks))?;
         let model = || {
-            let model = setup.model(Without(lacks), Pruning::On).begun(system.clone());
+            let model = setup.node_model(Without(lacks), Pruning::On).begun(system.clone());
             // A paused process may not have noticed yet that its lease expired.
             model.not_claiming(Claim::LeasesEnd)
         };
@@ -142,18 +140,18 @@ impl ClusterSnapshot {
 
     /// Builds the configuration, with a client at each gateway: the first writes, the others read.
     fn setup(&self, future: SearchBounds) -> Result<Setup, String> {
-        let count = |wanted: fn(&ChainState<ProofStore>) -> bool| {
+        let count = |wanted: fn(&ActorState<ProofStore>) -> bool| {
             self.states.values().filter(|state| wanted(state)).count()
         };
-        let replicas = count(|state| matches!(state, ChainState::Replica(_)));
-        let gateways = count(|state| matches!(state, ChainState::Gateway(_)));
-        let coordinators = count(|state| matches!(state, ChainState::Coordinator(_)));
+        let replicas = count(|state| matches!(state, ActorState::Replica(_)));
+        let gateways = count(|state| matches!(state, ActorState::Gateway(_)));
+        let coordinators = count(|state| matches!(state, ActorState::Coordinator(_)));
         if replicas == 0 || gateways != replicas {
             return Err("give the traces of all nodes of a cluster with one chain".to_string());
         }
         let key = self.newest_key();
         let lanes = self.states.values().filter_map(|state| match state {
-            ChainState::Gateway(GatewayState { lanes, .. }) => lanes.last_key_value(),
+            ActorState::Gateway(gateway::State { lanes, .. }) => lanes.last_key_value(),
             _ => None,
         });
         // Skip the request slots that real clients have used.
@@ -164,7 +162,7 @@ impl ClusterSnapshot {
             lanes.push(vec![(key.clone(), op)]);
             Client { lanes, ..Client::new([]) }.near(number)
         });
-        let epochs = self.states.values().filter_map(ChainState::view).map(|view| view.epoch);
+        let epochs = self.states.values().filter_map(ActorState::view).map(|view| view.epoch);
         let epoch = epochs.max().unwrap_or(FIRST_EPOCH);
         let setup = Setup::new(replicas, clients.collect::<Vec<_>>());
         let mut setup = setup
@@ -177,7 +175,7 @@ impl ClusterSnapshot {
     /// Returns the key written last, or `x` if there is none.
     fn newest_key(&self) -> kv::Key {
         let rows = self.states.values().filter_map(|state| match state {
-            ChainState::Replica(state) => Some(state.store.iter()),
+            ActorState::Replica(state) => Some(state.store.iter()),
             _ => None,
         });
         let written = rows.flatten().filter_map(|(key, row)| match (key, row) {
@@ -190,7 +188,7 @@ impl ClusterSnapshot {
 
     /// Builds the model's initial state.
     fn system(&self, setup: &Setup, mechanisms: Without) -> Result<System, String> {
-        let actors = setup.actors(mechanisms);
+        let actors = setup.roles(mechanisms);
         let mut history = History::default();
         let (mut states, mut storages) = (Vec::new(), Vec::new());
         for (id, (actor, _)) in actors.iter().enumerate() {
@@ -202,7 +200,7 @@ impl ClusterSnapshot {
                     let mut state = ScriptState { incarnation: 0, lanes: Vec::new() };
                     state.lanes.resize_with(script.lanes.len(), Default::default);
                     state.lanes.last_mut().into_iter().for_each(|lane| lane.waiting = true);
-                    ChainState::Script(state)
+                    ActorState::Script(state)
                 }
                 (_, Some(state)) => state.clone(),
                 (_, None) => {
@@ -213,7 +211,7 @@ impl ClusterSnapshot {
             };
             storages.push(store(&state));
             let is_down = self.down.contains(&Id::from(id));
-            states.push(Interned::new(if is_down { ChainState::Stopped } else { state }));
+            states.push(Interned::new(if is_down { ActorState::Stopped } else { state }));
         }
         for (key, value) in self.values() {
             history = history.holding(key, value);
@@ -233,7 +231,7 @@ impl ClusterSnapshot {
             }
         }
         for (id, state) in &self.states {
-            let ChainState::Gateway(gateway) = state else { continue };
+            let ActorState::Gateway(gateway) = state else { continue };
             if self.down.contains(id) {
                 continue; // the client starts when the gateway recovers
             }
@@ -246,7 +244,7 @@ impl ClusterSnapshot {
                     system.history = called.begin(operation).unwrap_or(called);
                 }
             }
-            let opened = Msg::Opened(Opened { incarnation: gateway.incarnation });
+            let opened = Message::Opened(Opened { incarnation: gateway.incarnation });
             system.network.insert(Envelope { src: *id, dst: client, msg: Interned::new(opened) });
         }
         Ok(system)
@@ -256,7 +254,7 @@ impl ClusterSnapshot {
     /// operation that never returns.
     fn with_logged_batches(&self, mut history: History) -> History {
         let replicas = self.states.values().filter_map(|state| {
-            let ChainState::Replica(state) = state else { return None };
+            let ActorState::Replica(state) = state else { return None };
             Some(state)
         });
         let committed = replicas.clone().map(|state| state.committed).max().unwrap_or(0);
@@ -275,7 +273,7 @@ impl ClusterSnapshot {
     /// Returns the keys and values of the replica with the highest commit index.
     fn values(&self) -> Vec<(kv::Key, Value)> {
         let replicas = self.states.values().filter_map(|state| match state {
-            ChainState::Replica(state) => Some(state),
+            ActorState::Replica(state) => Some(state),
             _ => None,
         });
         let newest = replicas.max_by_key(|state| state.committed);
@@ -291,90 +289,13 @@ impl ClusterSnapshot {
 }
 
 /// Returns the store within an actor's state.
-fn store(state: &ChainState<ProofStore>) -> Option<ProofStore> {
+fn store(state: &ActorState<ProofStore>) -> Option<ProofStore> {
     match state {
-        ChainState::Replica(state) => Some(state.store.clone()),
-        ChainState::Gateway(state) => Some(state.store.clone()),
-        ChainState::Coordinator(state) => Some(state.store.0.clone()),
-        ChainState::Script(_) | ChainState::Stopped => None,
+        ActorState::Replica(state) => Some(state.store.clone()),
+        ActorState::Gateway(state) => Some(state.store.clone()),
+        ActorState::Coordinator(state) => Some(state.store.0.clone()),
+        _ => None,
     }
-}
-
-/// Converts an actor's state to use the checker's in-memory store.
-fn to_model_state<S: Store<Key, Row>>(
-    state: &ChainState<S>,
-) -> Result<ChainState<ProofStore>, String> {
-    Ok(match state.clone() {
-        ChainState::Stopped => ChainState::Stopped,
-        ChainState::Script(state) => ChainState::Script(state),
-        ChainState::Replica(ReplicaState {
-            store,
-            view,
-            committed,
-            keys,
-            window,
-            retained,
-            held,
-            transfer,
-            progress,
-            doubt,
-            early,
-            resent,
-            unheard,
-            lease,
-        }) => ChainState::Replica(ReplicaState {
-            store: copied(&store)?,
-            view,
-            committed,
-            keys,
-            window,
-            retained,
-            held,
-            transfer,
-            progress,
-            doubt,
-            early,
-            resent,
-            unheard,
-            lease,
-        }),
-        ChainState::Gateway(GatewayState { store, incarnation, view, lanes }) => {
-            ChainState::Gateway(GatewayState { store: copied(&store)?, incarnation, view, lanes })
-        }
-        ChainState::Coordinator(CoordinatorState {
-            store,
-            decided,
-            promised,
-            accepted,
-            proposal,
-            suspects,
-            reports,
-            failed,
-            unheard,
-            said,
-            heard,
-            leases,
-            withheld,
-            doubt,
-            unserved,
-        }) => ChainState::Coordinator(CoordinatorState {
-            store: Nested(copied(&store.0)?),
-            decided,
-            promised,
-            accepted,
-            proposal,
-            suspects,
-            reports,
-            failed,
-            unheard,
-            said,
-            heard,
-            leases,
-            withheld,
-            doubt,
-            unserved,
-        }),
-    })
 }
 
 /// Copies a store's rows into memory, or fails if there are too many.

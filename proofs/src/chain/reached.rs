@@ -1,16 +1,16 @@
 //! Reachability checks, which show that the invariants do not hold vacuously.
 
-use crate::chain::world::FIRST_EPOCH;
-use crate::chain::world::{
+use crate::chain::access::FIRST_EPOCH;
+use crate::chain::access::{
     Member, SystemAccess, World, believed, chain, coordinators, finished, members, messages,
     newest, replicas, teachings,
 };
 use crate::machine::single;
 use chainring_model::chain::msg::{Changes, Reply, Resumed, Scanned};
-use chainring_model::chain::{ChainActor, ChainState, Msg, View};
+use chainring_model::chain::{Actor, ActorState, Message, View};
 use chainring_model::kv::Outcome;
 use stateright::Property;
-use stateright::actor::{Actor, Command, Envelope, Id, Out};
+use stateright::actor::{Actor as _, Command, Envelope, Id, Out};
 use std::borrow::Cow;
 use std::rc::Rc;
 
@@ -100,8 +100,8 @@ pub enum Reached {
 /// Returns the view that the model begins with.
 fn first_view<W: World>(world: &W) -> Option<View> {
     world.actors().iter().find_map(|actor| match actor {
-        ChainActor::Gateway(gateway) => Some(gateway.view().clone()),
-        ChainActor::Replica(_) | ChainActor::Coordinator(_) | ChainActor::Script(_) => None,
+        Actor::Gateway(gateway) => Some(gateway.view().clone()),
+        _ => None,
     })
 }
 
@@ -237,7 +237,7 @@ fn all_returned<W: World>(world: &W, state: &W::State) -> bool {
 
 fn read_found<W: World>(_: &W, state: &W::State) -> bool {
     messages(W::system(state)).any(|envelope| {
-        let Msg::Reply(reply) = envelope.msg else { return false };
+        let Message::Reply(reply) = envelope.msg else { return false };
         matches!(single::decoded(&reply.outcome), Outcome::Value(_))
     })
 }
@@ -269,7 +269,7 @@ fn acknowledged<W: World>(_: &W, state: &W::State) -> bool {
 
 fn duplicate_answered<W: World>(world: &W, state: &W::State) -> bool {
     request_causes(world, state, |view, id, sent| match sent {
-        Msg::Reply(Reply { outcome, .. }) => {
+        Message::Reply(Reply { outcome, .. }) => {
             view.chain.len() > 1
                 && view.head() == Some(id)
                 && !matches!(single::decoded(outcome), Outcome::Value(_) | Outcome::Refused(_))
@@ -279,7 +279,11 @@ fn duplicate_answered<W: World>(world: &W, state: &W::State) -> bool {
 }
 
 fn dirty_forwarded<W: World>(world: &W, state: &W::State) -> bool {
-    request_causes(world, state, |_, _, sent| matches!(sent, Msg::Request(it) if it.op.is_read()))
+    request_causes(
+        world,
+        state,
+        |_, _, sent| matches!(sent, Message::Request(it) if it.op.is_read()),
+    )
 }
 
 /// Returns whether a request in flight makes its replica send a message that `is_wanted` accepts,
@@ -288,13 +292,13 @@ fn dirty_forwarded<W: World>(world: &W, state: &W::State) -> bool {
 fn request_causes<W: World>(
     world: &W,
     state: &W::State,
-    is_wanted: impl Fn(&View, Id, &Msg) -> bool,
+    is_wanted: impl Fn(&View, Id, &Message) -> bool,
 ) -> bool {
     let system = W::system(state);
-    let mut requests = messages(system).filter(|it| matches!(it.msg, Msg::Request(_)));
+    let mut requests = messages(system).filter(|it| matches!(it.msg, Message::Request(_)));
     requests.any(|Envelope { src, dst, msg }| {
         let at = usize::from(dst);
-        let Some(before @ ChainState::Replica(replica)) = system.states().nth(at) else {
+        let Some(before @ ActorState::Replica(replica)) = system.states().nth(at) else {
             return false;
         };
         let mut out = Out::new();
@@ -306,12 +310,12 @@ fn request_causes<W: World>(
 
 fn listing_forwarded<W: World>(_: &W, state: &W::State) -> bool {
     let mut messages = messages(W::system(state));
-    messages.any(|envelope| matches!(envelope.msg, Msg::ScanFor(_)))
+    messages.any(|envelope| matches!(envelope.msg, Message::ScanFor(_)))
 }
 
 fn listed<W: World>(_: &W, state: &W::State) -> bool {
     messages(W::system(state)).any(|envelope| match envelope.msg {
-        Msg::Scanned(Scanned { keys, total, .. }) => !keys.is_empty() || *total > 0,
+        Message::Scanned(Scanned { keys, total, .. }) => !keys.is_empty() || *total > 0,
         _ => false,
     })
 }
@@ -325,20 +329,22 @@ fn given_up<W: World>(_: &W, state: &W::State) -> bool {
 }
 
 fn redirected<W: World>(world: &W, state: &W::State) -> bool {
-    let actors = world.actors().iter().zip(W::system(state).states());
-    let mut gateways = actors.filter_map(|(actor, state)| match (actor, state) {
-        (ChainActor::Gateway(gateway), ChainState::Gateway(state)) => {
-            Some((gateway.view().epoch, state.view.epoch))
+    let actors = world.actors();
+    let mut gateways = actors.iter().zip(W::system(state).states()).filter_map(|(actor, state)| {
+        match (actor, state) {
+            (Actor::Gateway(gateway), ActorState::Gateway(state)) => {
+                Some((gateway.view().epoch, state.view.epoch))
+            }
+            _ => None,
         }
-        _ => None,
     });
     finished(world, state) && gateways.any(|(first, now)| now > first)
 }
 
 fn window_full<W: World>(world: &W, state: &W::State) -> bool {
     members(W::system(state)).iter().any(|member| match &world.actors()[usize::from(member.id)] {
-        ChainActor::Replica(replica) => member.log.len() == replica.window_bound(),
-        ChainActor::Gateway(_) | ChainActor::Coordinator(_) | ChainActor::Script(_) => false,
+        Actor::Replica(replica) => member.log.len() == replica.window_bound(),
+        _ => false,
     })
 }
 
@@ -420,12 +426,12 @@ fn learner_lags<W: World>(_: &W, state: &W::State) -> bool {
 
 fn goes_on<W: World>(_: &W, state: &W::State) -> bool {
     let mut messages = messages(W::system(state));
-    messages.any(|it| matches!(it.msg, Msg::Resumed(Resumed { goes_on: true, .. })))
+    messages.any(|it| matches!(it.msg, Message::Resumed(Resumed { goes_on: true, .. })))
 }
 
 fn begins_anew<W: World>(_: &W, state: &W::State) -> bool {
     let mut messages = messages(W::system(state));
-    messages.any(|it| matches!(it.msg, Msg::Resumed(Resumed { goes_on: false, .. })))
+    messages.any(|it| matches!(it.msg, Message::Resumed(Resumed { goes_on: false, .. })))
 }
 
 fn buried<W: World>(_: &W, state: &W::State) -> bool {
@@ -434,7 +440,8 @@ fn buried<W: World>(_: &W, state: &W::State) -> bool {
 
 fn changes_together<W: World>(_: &W, state: &W::State) -> bool {
     let mut messages = messages(W::system(state));
-    messages.any(|it| matches!(it.msg, Msg::Changes(Changes { changes, .. }) if changes.len() > 1))
+    messages
+        .any(|it| matches!(it.msg, Message::Changes(Changes { changes, .. }) if changes.len() > 1))
 }
 
 fn denied<W: World>(_: &W, state: &W::State) -> bool {
@@ -459,7 +466,7 @@ fn kept_for_copies<W: World>(world: &W, state: &W::State) -> bool {
     let is_smaller =
         |view: &View| first_view(world).is_some_and(|first| view.chain.len() < first.chain.len());
     states.any(|state| match state {
-        ChainState::Coordinator(state) => {
+        ActorState::Coordinator(state) => {
             let mut members = state.decided.chain.iter();
             is_smaller(&state.decided)
                 && state.proposal.is_none()

@@ -4,16 +4,13 @@
 //! messages* and *Sync notices*. The checker asserts only that senders are equivalent. The same
 //! page names the default models that run without each of the other two.
 
+use super::access::{Action, ChainCoordinatorState, FIRST_EPOCH, ProofActor, ProofStore};
+use super::access::{SystemAccess, messages};
 use super::setup::Setup;
-use super::world::FIRST_EPOCH;
-use super::world::{ChainCoordinatorState, ProofActor, ProofStore, System, messages};
-use crate::checker::checked::ActionOf;
 use crate::checker::intern::Interned;
-use crate::checker::state::EnvelopeOf;
+pub use crate::compat::chain_models::{equivalent_senders, is_in_order, is_unseen};
 use crate::coordinators;
-use chainring_model::chain::encoding::is_synced;
-use chainring_model::chain::msg::Durable;
-use chainring_model::chain::{ChainActor, ChainState, Msg, Report, Timer, View};
+use chainring_model::chain::{Actor, ActorState, Message, Report, Timer, View};
 use chainring_model::coordinator::{self, Msg::Install};
 use stateright::actor::{ActorModelAction, Envelope, Id};
 
@@ -26,58 +23,60 @@ pub struct Senders {
 
 impl Senders {
     /// Computes the groups for a list of actors.
-    pub fn among(actors: &[ProofActor]) -> Self {
+    pub(crate) fn of(actors: &[ProofActor]) -> Self {
         let ids = |wanted: fn(&ProofActor) -> bool| {
             let ids = actors.iter().enumerate().filter(|(_, actor)| wanted(actor));
             Interned::new(ids.map(|(id, _)| Id::from(id)).collect())
         };
         Senders {
-            coordinators: ids(|actor| matches!(actor, ChainActor::Coordinator(_))),
+            coordinators: ids(|actor| matches!(actor, Actor::Coordinator(_))),
             all: ids(|_| true),
+        }
+    }
+
+    /// Returns the interchangeable senders of a message: all coordinators for a view announcement,
+    /// and all actors for a request, reply or redirect.
+    pub(crate) fn equivalent(self, msg: &Message) -> Option<Interned<Vec<Id>>> {
+        match msg {
+            Message::Views(Install { .. }) => Some(self.coordinators),
+            Message::Request(_) | Message::Reply(_) | Message::Redirect(_) => Some(self.all),
+            _ => None,
         }
     }
 }
 
-/// Returns the interchangeable senders of a message: all coordinators for a view announcement, and
-/// all actors for a request, reply or redirect.
-pub fn equivalent_senders(senders: Senders, msg: &Msg) -> Option<Interned<Vec<Id>>> {
-    match msg {
-        Msg::Views(Install { .. }) => Some(senders.coordinators),
-        Msg::Request(_) | Msg::Reply(_) | Msg::Redirect(_) => Some(senders.all),
-        _ => None,
-    }
-}
-
-/// Returns whether no actor can observe when a message is delivered. True for a `Durable` to a
-/// replica with a successor: the replica only passes it on, and the network may delay that message,
-/// too.
-pub fn is_unseen(state: &ChainState<ProofStore>, envelope: &EnvelopeOf<ProofActor>) -> bool {
-    let Msg::Durable(Durable { term, .. }) = &*envelope.msg else { return false };
-    let ChainState::Replica(state) = state else { return false };
-    *term == state.progress.term && state.view.successor(envelope.dst).is_some()
+/// Returns whether no actor can observe when a message is delivered. True for the notice of a sync
+/// to a replica with a successor: the replica only passes it on, and the network may delay that
+/// message, too.
+pub(crate) fn arrives_unseen(state: &ActorState<ProofStore>, dst: Id, msg: &Message) -> bool {
+    let (Message::Durable(sync) | Message::Committed(sync) | Message::Synced(sync)) = msg else {
+        return false;
+    };
+    let ActorState::Replica(state) = state else { return false };
+    sync.term == state.progress.term && state.view.successor(dst).is_some()
 }
 
 /// Returns `false` for an action that can be postponed. A `Durable` that arrives before its
 /// `Update` does nothing until the `Update` arrives, so it is delivered afterwards.
-pub fn is_in_order(system: &System, action: &ActionOf<ProofActor>) -> bool {
-    let ActorModelAction::Deliver { src, dst, msg } = action else { return true };
-    let Msg::Durable(Durable { term, index }) = &**msg else { return true };
-    let ChainState::Replica(state) = &*system.actor_states[usize::from(*dst)] else { return true };
-    is_synced(*src, *dst, msg) || *term != state.progress.term || *index <= state.progress.said
+pub(crate) fn may_come_now(system: &impl SystemAccess, action: &Action) -> bool {
+    let ActorModelAction::Deliver { dst, msg, .. } = action else { return true };
+    let (Message::Durable(sync) | Message::Committed(sync)) = &**msg else { return true };
+    let ActorState::Replica(state) = system.state(*dst) else { return true };
+    sync.term != state.progress.term || sync.index <= state.progress.said
 }
 
 impl Setup {
     /// Returns whether a message is delivered immediately. This holds for in-process messages,
     /// heartbeats and lease grants. If `swift_leases` is off, the heartbeats and grants of members
     /// that may be suspected can be delayed.
-    pub(super) fn is_local(&self, Envelope { src, dst, msg }: Envelope<&Msg>) -> bool {
+    pub(super) fn is_local(&self, Envelope { src, dst, msg }: Envelope<&Message>) -> bool {
         use coordinator::Msg::{Heartbeat, Lease};
         let is_slow =
             |replica: Id| !self.swift_leases && self.decoded().may_suspect(replica.into());
         match msg {
-            Msg::Opened(_) | Msg::Invoke(_) | Msg::Return(_) => !self.slow_clients,
-            Msg::Views(Heartbeat { .. }) => !is_slow(src),
-            Msg::Views(Lease { .. }) => !is_slow(dst),
+            Message::Opened(_) | Message::Invoke(_) | Message::Return(_) => !self.slow_clients,
+            Message::Views(Heartbeat { .. }) => !is_slow(src),
+            Message::Views(Lease { .. }) => !is_slow(dst),
             _ => false,
         }
     }
@@ -96,15 +95,11 @@ impl Setup {
     /// - gateways polling for views, since no announcement is lost permanently;
     /// - the expiry of a lease or grant that no actor waits for. It would have the same effect as
     ///   delaying a read.
-    pub(super) fn is_in_scope(
-        &self,
-        system: &System,
-        action: &ActorModelAction<Interned<Msg>, Timer, ()>,
-    ) -> bool {
+    pub(super) fn is_in_scope(&self, system: &impl SystemAccess, action: &Action) -> bool {
         if !self.is_planned(system, action) {
             return false;
         }
-        let state = |id: Id| &*system.actor_states[usize::from(id)];
+        let state = |id: Id| system.state(id);
         let (id, timer) = match action {
             ActorModelAction::Timeout(id, timer) => (id, timer),
             // With bounded heartbeats a view is never announced again, so the announcement must not
@@ -112,7 +107,7 @@ impl Setup {
             ActorModelAction::Drop(envelope) => {
                 return !matches!(
                     Interned::get(envelope.msg),
-                    Msg::Views(coordinator::Msg::Install(_))
+                    Message::Views(coordinator::Msg::Install(_))
                 );
             }
             ActorModelAction::Deliver { dst, msg, .. }
@@ -120,7 +115,10 @@ impl Setup {
                     && usize::from(*dst) < 2
                     && matches!(
                         Interned::get(*msg),
-                        Msg::Update(_) | Msg::Ack(_) | Msg::Missing(_) | Msg::Unsure(_)
+                        Message::Update(_)
+                            | Message::Ack(_)
+                            | Message::Missing(_)
+                            | Message::CommitQuery(_)
                     ) =>
             {
                 return false;
@@ -128,13 +126,13 @@ impl Setup {
             ActorModelAction::Deliver { dst, msg, .. } => {
                 return match (state(*dst), Interned::get(*msg)) {
                     (
-                        ChainState::Coordinator(state),
-                        Msg::Views(coordinator::Msg::Report(report)),
+                        ActorState::Coordinator(state),
+                        Message::Views(coordinator::Msg::Report(report)),
                     ) => {
                         let is_word = matches!(report, Report::BeginAnew { .. });
                         self.is_open(&state.decided) && (is_word || !self.is_rebootstrap_disputed())
                     }
-                    (ChainState::Replica(tail), Msg::Caught(caught)) => {
+                    (ActorState::Replica(tail), Message::Caught(caught)) => {
                         let is_kept = (2..=self.copies).contains(&tail.view.chain.len());
                         let is_last = tail.view.learner.is_some() && !self.is_open(&tail.view);
                         let is_in_doubt = tail.committed < tail.doubt;
@@ -148,12 +146,12 @@ impl Setup {
             | ActorModelAction::SelectRandom { .. } => return true,
         };
         match (timer, state(*id)) {
-            (Timer::Heartbeat, ChainState::Replica(state)) => state.lease.n <= self.heartbeats,
+            (Timer::Heartbeat, ActorState::Replica(state)) => state.lease.n <= self.heartbeats,
             (Timer::Follow, _) => false,
             (Timer::Lapse(_), _) => {
                 self.all_coordinators().iter().any(|other| awaits_end(system, *other, *id))
             }
-            (Timer::Views(timer), ChainState::Coordinator(state)) => match timer {
+            (Timer::Views(timer), ActorState::Coordinator(state)) => match timer {
                 coordinator::Timer::Suspect(member) => {
                     let mut chain = state.decided.chain.iter();
                     let remains = |id: &Id| id != member && !state.suspects.contains(id);
@@ -192,13 +190,13 @@ fn coordinator_index(id: Id, state: &ChainCoordinatorState) -> usize {
 
 /// Returns whether only an unexpired lease grant keeps the coordinator from voting to remove the
 /// member.
-pub(super) fn awaits_end(system: &System, coordinator: Id, member: Id) -> bool {
-    let ChainState::Coordinator(state) = &*system.actor_states[usize::from(coordinator)] else {
+pub(super) fn awaits_end(system: &impl SystemAccess, coordinator: Id, member: Id) -> bool {
+    let ActorState::Coordinator(state) = system.state(coordinator) else {
         return false;
     };
     let to_it = messages(system).filter(|envelope| envelope.dst == coordinator);
     let asked = to_it.filter_map(|Envelope { msg, .. }| {
-        let Msg::Views(coordinator::Msg::Accept(accept)) = msg else { return None };
+        let Message::Views(coordinator::Msg::Accept(accept)) = msg else { return None };
         Some(&accept.view)
     });
     coordinators::world::awaits_end(state, member, asked)

@@ -11,12 +11,13 @@ mod stores;
 pub(super) use changes::Change;
 pub(super) use faults::Fault;
 
+use super::access::FIRST_EPOCH;
 use super::reached::Reached;
-use super::world::FIRST_EPOCH;
 use crate::checker::schedule::OUTSIDE;
 use chainring_model::chain::msg::{Durable, Update};
-use chainring_model::chain::{self, Entry, Msg, Reads, Term, View};
+use chainring_model::chain::{self, Entry, Message, Reads, Term, View};
 use chainring_model::coordinator::{self, Ballot};
+use chainring_model::internal::READS_AHEAD;
 use chainring_model::kv::{Key, Op, OpId};
 use stateright::actor::{Envelope, Id};
 
@@ -475,18 +476,42 @@ impl Setup {
         View { epoch, ..self.view() }
     }
 
+    /// Returns the messages that are in flight at the start.
+    pub(super) fn in_flight(&self) -> Vec<Envelope<Message>> {
+        let mut all = self.plan().map(|plan| self.requests(plan)).unwrap_or_default();
+        if !self.decoded().force_removed.is_empty() {
+            all.extend(self.force_remove_requests());
+        }
+        all.extend(self.anew.then(|| self.rebootstrap_request()));
+        all.extend(self.behind.then(|| self.late_view()));
+        all.extend(self.voted.then(|| self.late_grants_and_promise()).into_iter().flatten());
+        all.extend(self.granted.then(|| self.late_grant()));
+        all.extend(self.overtaken.then(|| self.late_ballot()));
+        all.extend(self.late.then(|| self.late_update()).into_iter().flatten());
+        all.extend(self.finding());
+        all.extend(self.leave_requests());
+        all.extend(self.decoded().is_upgraded.then(|| self.new_level()));
+        all
+    }
+
+    /// Returns the message with which the tail's node tells it that it may read ahead.
+    fn new_level(&self) -> Envelope<Message> {
+        let dst = Id::from(self.replicas - 1);
+        Envelope { src: Id::from(OUTSIDE), dst, msg: Message::Level(READS_AHEAD) }
+    }
+
     /// Returns the delayed view announcement for [`Setup::behind`].
-    pub(super) fn late_view(&self) -> Envelope<Msg> {
+    fn late_view(&self) -> Envelope<Message> {
         let mut view = View { epoch: FIRST_EPOCH - 1, ..self.view() };
         view.chain.pop();
         let (src, dst) = (view.coordinators[0], view.coordinators[self.coordinators - 1]);
-        let msg = Msg::Views(coordinator::Msg::Install(coordinator::msg::Install { view }));
+        let msg = Message::Views(coordinator::Msg::Install(coordinator::msg::Install { view }));
         Envelope { src, dst, msg }
     }
 
     /// Returns the messages in flight for [`Setup::voted`]: two lease grants to the last member,
     /// and a promise to the third coordinator.
-    pub(super) fn late_grants_and_promise(&self) -> [Envelope<Msg>; 3] {
+    fn late_grants_and_promise(&self) -> [Envelope<Message>; 3] {
         let [first, second, third] = [0, 1, 2].map(|place| self.view().coordinators[place]);
         let grant = coordinator::Msg::Lease(coordinator::msg::Lease { boot: 1, n: 1 });
         let (epoch, ballot) = (FIRST_EPOCH + 1, Ballot { round: 1, proposer: third });
@@ -497,59 +522,57 @@ impl Setup {
             (second, member, grant),
             (first, third, coordinator::Msg::Promise(promise)),
         ]
-        .map(|(src, dst, msg)| Envelope { src, dst, msg: Msg::Views(msg) })
+        .map(|(src, dst, msg)| Envelope { src, dst, msg: Message::Views(msg) })
     }
 
     /// Returns the delayed lease grant for [`Setup::granted`].
-    pub(super) fn late_grant(&self) -> Envelope<Msg> {
+    fn late_grant(&self) -> Envelope<Message> {
         let grant = coordinator::Msg::Lease(coordinator::msg::Lease { boot: 1, n: 2 });
         let (src, dst) = (self.view().coordinators[1], Id::from(self.replicas - 1));
-        Envelope { src, dst, msg: Msg::Views(grant) }
+        Envelope { src, dst, msg: Message::Views(grant) }
     }
 
     /// Returns the delayed `Prepare` for [`Setup::overtaken`].
-    pub(super) fn late_ballot(&self) -> Envelope<Msg> {
+    fn late_ballot(&self) -> Envelope<Message> {
         let decided = self.view();
         let (src, dst) = (decided.coordinators[1], decided.coordinators[2]);
         let ballot = Ballot { round: 1, proposer: src };
         let prepare = coordinator::msg::Prepare { decided, ballot };
-        Envelope { src, dst, msg: Msg::Views(coordinator::Msg::Prepare(prepare)) }
+        Envelope { src, dst, msg: Message::Views(coordinator::Msg::Prepare(prepare)) }
     }
 
     /// Returns the operator's re-bootstrap request to the joiner.
-    pub(super) fn rebootstrap_request(&self) -> Envelope<Msg> {
+    fn rebootstrap_request(&self) -> Envelope<Message> {
         let src = Id::from(self.all_replicas() + self.clients.len());
-        let report = chain::Report::BeginAnew { epoch: FIRST_EPOCH };
-        let msg = Msg::Views(coordinator::Msg::Report(report));
-        Envelope { src, dst: Id::from(self.replicas), msg }
+        Envelope { src, dst: Id::from(self.replicas), msg: Message::Rebootstrap(FIRST_EPOCH) }
     }
 
     /// Returns the delayed update for [`Setup::late`], and the head's `Durable` for it.
-    pub(super) fn late_update(&self) -> [Envelope<Msg>; 2] {
+    fn late_update(&self) -> [Envelope<Message>; 2] {
         let gateway = Id::from(self.all_replicas());
         let id = OpId { gateway, incarnation: 0, lane: 0, seq: 9 };
         let entry = Entry { id, key: "x".into(), op: Op::Put("9".into()) };
         let (term, index) = (Term { epoch: FIRST_EPOCH - 1, boot: 1, last: 0 }, 1);
-        let update = Msg::Update(Update { term, index, entry });
-        let durable = Msg::Durable(Durable { term, index });
+        let update = Message::Update(Update { term, index, entry });
+        let durable = Message::Durable(Durable { term, index });
         [update, durable].map(|msg| Envelope { src: Id::from(0), dst: Id::from(1), msg })
     }
 
     /// Returns the operator's force-remove request to each coordinator, sent from the first client.
-    pub(super) fn force_remove_requests(&self) -> impl Iterator<Item = Envelope<Msg>> {
+    fn force_remove_requests(&self) -> impl Iterator<Item = Envelope<Message>> {
         let src = Id::from(self.all_replicas() + self.clients.len());
         let lost = self.decoded().force_removed.iter().copied().map(Id::from).collect();
         let report = chain::Report::Reform { epoch: FIRST_EPOCH, lost };
-        let msg = Msg::Views(coordinator::Msg::Report(report));
+        let msg = Message::Views(coordinator::Msg::Report(report));
         let coordinators = self.view().coordinators.into_iter();
         coordinators.map(move |dst| Envelope { src, dst, msg: msg.clone() })
     }
 
     /// Returns the operator's requests that a replica leave its chain, and that it join again.
-    pub(super) fn leave_requests(&self) -> impl Iterator<Item = Envelope<Msg>> {
+    fn leave_requests(&self) -> impl Iterator<Item = Envelope<Message>> {
         let (src, leaver) = (Id::from(OUTSIDE), self.decoded().leaver.map(Id::from));
         let requests =
-            move |dst| [false, true].map(chain::belong).map(|msg| Envelope { src, dst, msg });
+            move |dst| [Message::Leave, Message::Join].map(|msg| Envelope { src, dst, msg });
         leaver.into_iter().flat_map(requests)
     }
 

@@ -1,10 +1,10 @@
 //! A chain to simulate: three coordinators, four replicas, three gateways with a client each.
 
-use crate::chain::invariants::{copies, of_chain};
-use crate::chain::world::FIRST_EPOCH;
-use crate::chain::world::{
+use crate::chain::access::FIRST_EPOCH;
+use crate::chain::access::{
     ProofActor, ProofStore, SystemAccess, World, decided, installed, newest,
 };
+use crate::chain::invariants::{copies, of_chain};
 use crate::claim::{Claim, without};
 use crate::history::History;
 use crate::machine::{self, single};
@@ -14,7 +14,7 @@ use crate::simulate::dice::SeededRng;
 use crate::simulate::scene::{Counters, Link, Role, SimState, Subject};
 use chainring_model::chain::msg::{Invoke, Opened, Reply, Resumed, Return};
 use chainring_model::chain::{
-    ChainState, Gateway, Msg, Nested, Reads, Replica, Script, Timeouts, View,
+    ActorState, Gateway, Message, Nested, Reads, Replica, Script, Timeouts, View,
 };
 use chainring_model::coordinator::Coordinator;
 use chainring_model::kv::{Key, Op, Outcome};
@@ -22,6 +22,7 @@ use chainring_model::shipped::ChainActors;
 use chainring_model::{Mechanism, Mechanisms, Without};
 use stateright::actor::{Envelope, Id};
 use stateright::{Model, Property};
+use std::borrow::Cow;
 use std::time::Duration;
 
 const REPLICAS: usize = 4;
@@ -142,7 +143,7 @@ impl SystemAccess for ChainSimState {
         &self.history
     }
 
-    fn states(&self) -> impl Iterator<Item = &ChainState<ProofStore>> {
+    fn states(&self) -> impl Iterator<Item = &ActorState<ProofStore>> {
         self.states.iter()
     }
 
@@ -154,7 +155,7 @@ impl SystemAccess for ChainSimState {
         self.stores.iter().map(Option::as_ref)
     }
 
-    fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>> {
+    fn messages(&self) -> impl Iterator<Item = Envelope<&Message>> {
         self.under_way()
     }
 
@@ -170,8 +171,8 @@ impl World for Simulated {
         state
     }
 
-    fn actors(&self) -> &[ProofActor] {
-        &self.actors
+    fn actors(&self) -> Cow<'_, [ProofActor]> {
+        Cow::Borrowed(&self.actors)
     }
 
     fn crashes(state: &ChainSimState) -> u8 {
@@ -194,7 +195,7 @@ impl Subject for Simulated {
                 ProofActor::Replica(_) => ('r', id),
                 ProofActor::Gateway(_) => ('g', id - REPLICAS),
                 ProofActor::Script(_) => ('s', id - REPLICAS - GATEWAYS),
-                ProofActor::Coordinator(_) => ('c', id - REPLICAS - 2 * GATEWAYS),
+                _ => ('c', id - REPLICAS - 2 * GATEWAYS),
             };
             let alone = if letter == 's' { None } else { processes.next() };
             let together = (letter != 's').then_some(place);
@@ -212,16 +213,16 @@ impl Subject for Simulated {
         History::default()
     }
 
-    fn link(&self, envelope: Envelope<&Msg>) -> Link {
+    fn link(&self, envelope: Envelope<&Message>) -> Link {
         match envelope.msg {
-            Msg::Invoke(Invoke { id, .. }) => Link::Thinking(id.lane),
-            Msg::Return(_) | Msg::Opened(_) => Link::Inside,
+            Message::Invoke(Invoke { id, .. }) => Link::Thinking(id.lane),
+            Message::Return(_) | Message::Opened(_) => Link::Inside,
             _ => Link::Network,
         }
     }
 
-    fn reconsider(&self, scene: &ChainSimState, mut msg: Msg) -> Msg {
-        if let Msg::Invoke(Invoke { key, op, .. }) = &mut msg {
+    fn reconsider(&self, scene: &ChainSimState, mut msg: Message) -> Message {
+        if let Message::Invoke(Invoke { key, op, .. }) = &mut msg {
             *key = uncontended_key(&scene.history, key.clone(), op);
             single::convert_for_chain(key, op);
         }
@@ -252,31 +253,31 @@ impl Subject for Simulated {
         (decisions != *scene.history.decisions()).then(|| scene.history.decided(decisions))
     }
 
-    fn count(&self, scene: &ChainSimState, envelope: Envelope<&Msg>, figures: &mut Counters) {
+    fn count(&self, scene: &ChainSimState, envelope: Envelope<&Message>, figures: &mut Counters) {
         let is_replica = |id: Id| usize::from(id) < REPLICAS;
         match envelope.msg {
-            Msg::Return(Return { outcome, .. }) => figures.add(
+            Message::Return(Return { outcome, .. }) => figures.add(
                 match outcome {
                     Outcome::Unknown => "operations unknown",
                     _ => "operations returned",
                 },
                 1,
             ),
-            Msg::Invoke(_) => figures.add("operations invoked", 1),
-            Msg::Opened(Opened { incarnation: 2.. }) => figures.add("gateways restarted", 1),
-            Msg::Resumed(Resumed { goes_on, .. }) => figures.add(
+            Message::Invoke(_) => figures.add("operations invoked", 1),
+            Message::Opened(Opened { incarnation: 2.. }) => figures.add("gateways restarted", 1),
+            Message::Resumed(Resumed { goes_on, .. }) => figures.add(
                 match goes_on {
                     true => "learners let go on",
                     false => "learners refused to go on",
                 },
                 1,
             ),
-            Msg::Request(_) if is_replica(envelope.src) => figures.add("reads forwarded", 1),
-            Msg::Reply(Reply { outcome, .. })
+            Message::Request(_) if is_replica(envelope.src) => figures.add("reads forwarded", 1),
+            Message::Reply(Reply { outcome, .. })
                 if matches!(single::decoded(outcome), Outcome::Value(_)) =>
             {
                 let view = match &scene.states[usize::from(envelope.src)] {
-                    ChainState::Replica(replica) => &replica.view,
+                    ActorState::Replica(replica) => &replica.view,
                     _ => return,
                 };
                 let which = match view.tail() == Some(envelope.src) {
@@ -285,8 +286,8 @@ impl Subject for Simulated {
                 };
                 figures.add(which, 1);
             }
-            Msg::Reply(_) => {
-                if let ChainState::Replica(replica) = &scene.states[usize::from(envelope.src)]
+            Message::Reply(_) => {
+                if let ActorState::Replica(replica) = &scene.states[usize::from(envelope.src)]
                     && replica.view.chain.len() > 1
                     && replica.view.head() == Some(envelope.src)
                 {
@@ -308,7 +309,7 @@ impl Subject for Simulated {
     fn is_finished(&self, scene: &ChainSimState) -> bool {
         let states = self.actors.iter().zip(&scene.states);
         states.into_iter().all(|(actor, state)| match (actor, state) {
-            (ProofActor::Script(script), ChainState::Script(state)) => script.is_finished(state),
+            (ProofActor::Script(script), ActorState::Script(state)) => script.is_finished(state),
             _ => true,
         })
     }

@@ -1,7 +1,7 @@
 //! Tests of the checker on a chain: comparisons with stateright, and scripted executions
 //! (schedules).
 
-use super::world::{ChainModel, ProofActor};
+use super::access::{ChainModel, ProofActor};
 use super::{Client, CrashTargets, Setup, models};
 use crate::checker::graph::Graph;
 use crate::checker::model::Action;
@@ -11,7 +11,7 @@ use crate::checker::state::{CheckedState, System};
 use crate::checker::to_stateright;
 use crate::claim::Claim;
 use crate::history::History;
-use chainring_model::chain::{ChainState, Progress};
+use chainring_model::chain::{ActorState, Progress};
 use chainring_model::kv::Op;
 use chainring_model::{Mechanism, Without};
 use stateright::Model;
@@ -35,7 +35,7 @@ fn small() -> Vec<Setup> {
 #[test]
 fn steps_are_those_of_stateright() {
     for setup in small() {
-        let model: ChainModel = setup.model(Without(None), Pruning::Steps).slow_disks([]);
+        let model: ChainModel = setup.node_model(Without(None), Pruning::Steps).slow_disks([]);
         let (mut steps, mut nothing) = (0, 0);
         for state in Graph::of(&model).states() {
             let theirs = state.system.to_stateright();
@@ -71,7 +71,7 @@ fn steps_are_those_of_stateright() {
 #[test]
 fn actions_are_those_of_stateright() {
     let setup = &small()[0];
-    let model: ChainModel = setup.model(Without(None), Pruning::On).slow_disks([]);
+    let model: ChainModel = setup.node_model(Without(None), Pruning::On).slow_disks([]);
     let is_script = |id: Id| usize::from(id) >= model.actors().len() - setup.clients.len();
     for state in Graph::of(&model).states().filter(|state| state.crashes == 0) {
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());
@@ -93,14 +93,14 @@ fn driven(schedule: &str, lacks: Option<Mechanism>) -> Followed {
     let all = models::all().into_iter();
     let reads = all.filter(|entry| entry.name == "chain-reads").map(|entry| entry.subject);
     let setup = reads.last().expect("a model of the chain");
-    let model = setup.model(Without(lacks), Pruning::Steps);
+    let model = setup.node_model(Without(lacks), Pruning::Steps);
     follow(&model, &model.names(), schedule, Some(Claim::Linearizable.name()))
 }
 
 /// Returns whether a replica has received a `Durable` ahead of its `Update`.
 fn is_ahead(system: &System<ProofActor, History>) -> bool {
     system.actor_states.iter().any(|state| {
-        let ChainState::Replica(state) = &**state else { return false };
+        let ActorState::Replica(state) = &**state else { return false };
         let Progress { said, claimed, .. } = state.progress;
         claimed > said && claimed < u64::MAX
     })
@@ -124,9 +124,9 @@ fn what_is_sent_at_once_covers_what_is_sent_later() {
             .suspects([1])
             .slow_leases(0),
     ] {
-        let model: ChainModel = setup.model(Without(None), Pruning::On);
+        let model: ChainModel = setup.node_model(Without(None), Pruning::On);
         let visited = Graph::of(&model);
-        let all = Graph::of(&setup.model(Without(None), Pruning::Steps));
+        let all = Graph::of(&setup.node_model(Without(None), Pruning::Steps));
         let beside_network = |state: &CheckedState<ProofActor, History>| {
             let System {
                 actor_states,
@@ -195,7 +195,7 @@ fn a_dead_head_is_replaced_though_the_tail_cannot_ask_it() {
         .views(1, 3)
         .suspects([0])
         .crashes(1, CrashTargets::Replica(0));
-    let model = setup.model(Without(None), Pruning::Steps);
+    let model = setup.node_model(Without(None), Pruning::Steps);
     let schedule = "
         g0 > r0: Request; r0 > r1: Update; r0: crash
         r2 > c0: Report Join
@@ -232,7 +232,7 @@ fn a_schedule_that_names_nobody_is_a_mistake() {
 fn a_schedule_names_a_message_as_released_or_by_its_meaning() {
     let entry = models::all().into_iter().find(|entry| entry.name == "batch-range");
     let setup = Setup { hears_late: true, ..entry.expect("a model of the chain").subject };
-    let model = setup.model(Without(None), Pruning::Off);
+    let model = setup.node_model(Without(None), Pruning::Off);
     let run = |schedule: &str| {
         let followed = follow(&model, &model.names(), schedule, None);
         assert_eq!(followed.stuck, None);
@@ -249,7 +249,7 @@ fn a_schedule_names_a_message_as_released_or_by_its_meaning() {
 #[test]
 fn a_reply_to_the_heads_probe_is_shown_and_followed_as_committed() {
     let setup = Setup::new(2, []).like_a_node().faulty(0, super::setup::Fault::WentBack);
-    let model = setup.model(Without(None), Pruning::Steps);
+    let model = setup.node_model(Without(None), Pruning::Steps);
     let run = |schedule: &str| {
         let followed = follow(&model, &model.names(), schedule, None);
         assert_eq!(followed.stuck, None);

@@ -1,9 +1,11 @@
 //! Generates chain configurations for random walks, with every production feature enabled.
 
+use super::access::{
+    ChainModel, FIRST_EPOCH, ProofActor, ProofStore, SystemAccess, World, decided,
+};
 use super::invariants::{leases_end, of_chain};
 use super::model::note_views;
 use super::setup::{Change, Client, CrashTargets, Setup, Stored};
-use super::world::{ChainModel, FIRST_EPOCH, ProofActor, ProofStore, SystemAccess, World, decided};
 use crate::checker::walk::{Bounds, Invariant, Live, Walked};
 use crate::claim::Claim;
 use crate::history::History;
@@ -11,10 +13,11 @@ use crate::machine::{reading, writing};
 use crate::never_explored;
 use crate::simulate::dice::SeededRng;
 use crate::simulate::workload::Workload;
-use chainring_model::chain::{ChainState, Msg, Reads};
+use chainring_model::chain::{ActorState, Message, Reads};
 use chainring_model::kv::{Key, Op};
 use stateright::actor::{Envelope, Id};
 use stateright::{Expectation, Model};
+use std::borrow::Cow;
 use std::rc::Rc;
 
 /// The choices for the maximum number of steps in a random walk.
@@ -131,18 +134,18 @@ pub fn walked(setup: &Setup, model: ChainModel) -> Walked<ProofActor> {
     });
     let none_stops = |live: &Live<ProofActor>| {
         let mut actors = live.states.iter().zip(&live.down);
-        actors.all(|(state, is_down)| *is_down || !matches!(state, ChainState::Stopped))
+        actors.all(|(state, is_down)| *is_down || !matches!(state, ActorState::Stopped))
     };
     let mut invariants: Vec<_> = invariants.collect();
     invariants.push((Claim::OnlyOlderCopiesAreRefused.name(), Box::new(none_stops)));
     let is_finished = |actor: &_, state: &_| {
-        let (ProofActor::Script(script), ChainState::Script(state)) = (actor, state) else {
+        let (ProofActor::Script(script), ActorState::Script(state)) = (actor, state) else {
             return true;
         };
         script.is_finished(state)
     };
     let note_state = |history: &History, id, before: &_, _: &_| {
-        matches!(before, ChainState::Stopped).then(|| history.without_listener_of(id)).flatten()
+        matches!(before, ActorState::Stopped).then(|| history.without_listener_of(id)).flatten()
     };
     Walked {
         model,
@@ -180,8 +183,8 @@ impl World for Actors {
         state
     }
 
-    fn actors(&self) -> &[ProofActor] {
-        &self.0
+    fn actors(&self) -> Cow<'_, [ProofActor]> {
+        Cow::Borrowed(&self.0)
     }
 
     /// Returns 0: only reachability checks read this, and walks have none.
@@ -199,7 +202,7 @@ impl SystemAccess for Live<ProofActor> {
         &self.history
     }
 
-    fn states(&self) -> impl Iterator<Item = &ChainState<ProofStore>> {
+    fn states(&self) -> impl Iterator<Item = &ActorState<ProofStore>> {
         self.states.iter()
     }
 
@@ -211,7 +214,7 @@ impl SystemAccess for Live<ProofActor> {
         Live::newest_stores(self)
     }
 
-    fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>> {
+    fn messages(&self) -> impl Iterator<Item = Envelope<&Message>> {
         Live::messages(self)
     }
 

@@ -129,15 +129,16 @@ where
     };
     let released = |action: &W::Action| show(action, names);
     let decoded = |action: &W::Action| show_decoded(model.format_action(action), released(action));
-    // A `Durable` is printed as `Committed` if its receiver is the head. That depends on the
-    // receiver's view, which `format_action` cannot see, so try both names.
+    // The released actor prints a `Durable` as `Committed` only if it knows the receiver's view.
     let to_head = |action: &W::Action| decoded(action).replacen(": Durable ", ": Committed ", 1);
     for (line, pattern) in patterns {
         let steps = possible(&state);
         let find = |print: &dyn Fn(&W::Action) -> String| {
             steps.iter().rfind(|(.., action)| pattern.fits(action, &|| print(action)))
         };
+        let by_earlier_name = |names| find(&|action| renamed(released(action), names));
         let found = find(&released).or_else(|| find(&decoded)).or_else(|| find(&to_head));
+        let found = found.or_else(|| EARLIER_NAMES.into_iter().find_map(by_earlier_name));
         let Some((place, next, action)) = found else {
             let can = steps.iter().map(|(.., action)| format!("\n    {}", decoded(action)));
             let (number, can) = (trace.steps.len() + 1, can.collect::<String>());
@@ -157,6 +158,27 @@ where
             && possible(&state).is_empty()
     });
     Followed { fell: verdict(&trace).filter(|_| is_trapped), stuck: None, trace }
+}
+
+/// The names of a chain's messages, each with the one that schedules for earlier releases use.
+const EARLIER_NAMES: [(&str, &str); 10] = [
+    ("Synced", "Durable"),
+    ("Committed", "Durable"),
+    ("CommitNotice", "Update"),
+    ("CommitQuery", "Unsure"),
+    ("DataDiverged { epoch", "Resumed { since"),
+    ("Join", "Views(Report(Join))"),
+    ("Leave", "Views(Report(Leave))"),
+    ("Leave", "Views(Report(Silent { epoch: 18446744073709551615 }))"),
+    ("Rebootstrap", "Views(Report(Rebootstrap"),
+    ("Rebootstrap", "Views(Report(BeginAnew"),
+];
+
+/// Returns a printed step with the earlier name of its message, if that has this name.
+fn renamed(step: String, (name, earlier): (&str, &str)) -> String {
+    let Some((actors, msg)) = step.split_once(": ") else { return step };
+    let msg = msg.strip_prefix("drop ").unwrap_or(msg);
+    msg.strip_prefix(name).map_or(step.clone(), |fields| format!("{actors}: {earlier}{fields}"))
 }
 
 /// One step of a schedule.

@@ -1,10 +1,11 @@
 //! Checks, records and draws the released actors of a ring, by converting them to that of a node.
 
+use super::calls::as_real;
 use crate::coverage::Classified;
 use crate::history::{History, Recorder};
 use crate::picture::{Depict, OperationEvent, Stage};
 use crate::refinement::ring::calls::map_call;
-use crate::refinement::{Call, Event, Steps, Verdict};
+use crate::refinement::{Call, Steps, Verdict};
 use crate::source::Handler;
 use chainring_model::Mechanisms;
 use chainring_model::encoding::{Route, print_decoded};
@@ -15,7 +16,7 @@ use chainring_model::ring::{
     Actor, ActorState, Key, Message, Msg, RingActor, RingState, Row, Timer, encoding,
 };
 use chainring_model::store::Store;
-use stateright::actor::{Command, Envelope, Id};
+use stateright::actor::{Envelope, Id};
 
 /// Checks a call of a released actor of a ring.
 pub fn map<S: Store<Key, Row>, M: Mechanisms>(
@@ -44,27 +45,8 @@ where
     A::State: Into<ActorState<S>>,
     A::Msg: TryInto<Message>,
 {
-    let convert = |msg: &A::Msg| msg.clone().try_into().ok();
-    let event = match call.event {
-        Event::Start(store) => Event::Start(store),
-        Event::Deliver(src, msg) => Event::Deliver(src, &convert(msg)?),
-        Event::Timeout(timer) => Event::Timeout(timer),
-    };
-    let out = call.out.iter().filter_map(|command| match command {
-        Command::Send(dst, msg) => Some(Command::Send(*dst, convert(msg)?)),
-        Command::SetTimer(timer, delay) => Some(Command::SetTimer(*timer, delay.clone())),
-        Command::CancelTimer(timer) => Some(Command::CancelTimer(*timer)),
-        Command::Save(store) => Some(Command::Save(store.clone())),
-        Command::ChooseRandom(..) => None,
-    });
-    Some(look(&Call {
-        actor: &call.actor.clone().into(),
-        id: call.id,
-        event,
-        before: &call.before.clone().into(),
-        after: &call.after.clone().into(),
-        out: &Vec::from_iter(out),
-    }))
+    let convert = |_, msg: &A::Msg| msg.clone().try_into().ok();
+    as_real(call, &convert, &convert, look)
 }
 
 impl Recorder<Msg> for History {

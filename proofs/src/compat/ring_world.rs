@@ -3,7 +3,8 @@
 //! They have the properties and the reductions of the built-in models. Those read the states and
 //! the messages of a node's actor, so this module converts them.
 
-use crate::checker::intern::{Intern, Interned, QuickMap};
+use super::conversions::{Conversions, converted};
+use crate::checker::intern::Interned;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::state::{self, CheckedState};
@@ -181,21 +182,4 @@ impl AnyActor for ProofActor {
     fn wrap(msg: Message) -> Msg {
         msg.try_into().expect("a model without groups has only released messages")
     }
-}
-
-/// The value that each address had last, with its conversion.
-type Conversions<Old, New> = RefCell<QuickMap<usize, Interned<(Old, New)>>>;
-
-/// Converts a value. Nearly all are interned, so their addresses find earlier conversions.
-fn converted<Old: Intern + Clone, New: Intern + From<Old>>(
-    old: &Old,
-    known: &Conversions<Old, New>,
-) -> &'static New {
-    let convert = || Interned::new((old.clone(), New::from(old.clone())));
-    let mut known = known.borrow_mut();
-    let pair = known.entry(std::ptr::from_ref(old).addr()).or_insert_with(convert);
-    if pair.0 != *old {
-        *pair = convert();
-    }
-    &Interned::get(*pair).1
 }

@@ -13,13 +13,13 @@ mod timers;
 use crate::sorted::VecMap;
 use chainring_model::busy::{Heard, INTERVAL, Observation, Policy, Rule, Sender};
 use chainring_model::chain::msg::Invoke;
-use chainring_model::chain::{ChainActor, ChainState, Gateway, Key, Msg, Nested, Reads};
+use chainring_model::chain::{Actor, ActorState, Gateway, Key, Message, Nested, Reads};
 use chainring_model::chain::{Replica, Row, Timeouts, Timer, View};
 use chainring_model::coordinator::Coordinator;
 use chainring_model::internal::granting_alone;
 use chainring_model::kv::{Op, OpId, Outcome};
 use chainring_model::{Without, shipped::ChainActors, store::MapStore};
-use stateright::actor::{Actor, Command, Id, Out};
+use stateright::actor::{Actor as _, Command, Id, Out};
 use stateright::{Model, Property};
 use std::borrow::Cow;
 use std::ops::Range;
@@ -63,12 +63,12 @@ enum Action {
 #[derive(Clone, Debug, Default, Hash, PartialEq)]
 struct World {
     now: Duration,
-    states: Vec<ChainState<Disk>>,
+    states: Vec<ActorState<Disk>>,
     /// Each actor's timers, with when they were set and first due.
     timers: VecMap<(usize, Timer), Range<Duration>>,
     /// The busy messages that each actor's node has received.
     heard: [Heard; 4],
-    network: Vec<(usize, usize, Msg)>,
+    network: Vec<(usize, usize, Message)>,
     /// The links that lose all messages.
     cut: Vec<(usize, usize)>,
     /// The replica that takes the long step.
@@ -125,11 +125,11 @@ impl World {
         self.now >= failed + FAILOVER && !self.was_removed && !is_hindered
     }
 
-    fn perform(&mut self, actor: usize, out: Out<ChainActor<Disk, Without>>) {
+    fn perform(&mut self, actor: usize, out: Out<Actor<Disk, Without>>) {
         for command in out {
             match command {
-                Command::Send(_, Msg::Return(it)) => self.outcome = Some(it.outcome),
-                Command::Send(_, Msg::Opened(_)) => {}
+                Command::Send(_, Message::Return(it)) => self.outcome = Some(it.outcome),
+                Command::Send(_, Message::Opened(_)) => {}
                 Command::Send(dst, _) if self.cut.contains(&(actor, dst.into())) => {}
                 Command::Send(dst, msg) => self.network.push((actor, dst.into(), msg)),
                 Command::SetTimer(timer, delay) => {
@@ -150,7 +150,7 @@ fn lacking(coordinator: OfChain, rule: Option<Rule>) -> OfChain {
 }
 
 struct System {
-    actors: Vec<(ChainActor<Disk, Without>, Disk)>,
+    actors: Vec<(Actor<Disk, Without>, Disk)>,
     bound: Duration,
     without: Option<Rule>,
 }
@@ -164,11 +164,11 @@ impl System {
         Replica::init(&mut of_replica, view.clone());
         Coordinator::init(&mut of_coordinator, view.clone());
         Gateway::init(&mut of_gateway);
-        let mut actors = vec![(ChainActor::Replica(build.replica()), of_replica); 2];
+        let mut actors = vec![(Actor::Replica(build.replica()), of_replica); 2];
         let coordinator = build.coordinator(vec![GATEWAY.into()], None, 1);
         let coordinator = lacking(coordinator, without);
-        actors.push((ChainActor::Coordinator(coordinator), of_coordinator.0));
-        actors.push((ChainActor::Gateway(build.gateway(CLIENT.into(), None, view)), of_gateway));
+        actors.push((Actor::Coordinator(coordinator), of_coordinator.0));
+        actors.push((Actor::Gateway(build.gateway(CLIENT.into(), None, view)), of_gateway));
         System { actors, bound, without }
     }
 
@@ -177,14 +177,14 @@ impl System {
     }
 
     /// Lets an actor handle a message, or else a timer.
-    fn step(&self, world: &mut World, index: usize, event: Result<(usize, Msg), Timer>) {
-        let state = std::mem::replace(&mut world.states[index], ChainState::Stopped);
+    fn step(&self, world: &mut World, index: usize, event: Result<(usize, Message), Timer>) {
+        let state = std::mem::replace(&mut world.states[index], ActorState::Stopped);
         let (actor, mut state, mut out) = (&self.actors[index].0, Cow::Owned(state), Out::new());
         match event {
             Ok((src, msg)) => actor.on_msg(index.into(), &mut state, src.into(), msg, &mut out),
             Err(timer) => actor.on_timeout(index.into(), &mut state, &timer, &mut out),
         }
-        if let ChainState::Coordinator(state) = &*state {
+        if let ActorState::Coordinator(state) = &*state {
             world.was_suspected |= state.suspects.contains(&world.slow.into());
         }
         world.states[index] = state.into_owned();
@@ -198,7 +198,7 @@ impl System {
                 continue;
             };
             let (heard, state) = (&world.heard[actor], &world.states[actor]);
-            let until = self.policy(actor).postpone_in_chain(heard, state, timer, set.clone());
+            let until = self.policy(actor).postpone_chain_timer(heard, state, timer, set.clone());
             if world.runs(actor) && until <= Some(world.now) {
                 world.timers.remove(&key);
                 self.step(world, actor, Err(timer));
@@ -211,7 +211,7 @@ impl System {
         let seen = Observation { now: world.now, step: world.now, ..Observation::default() };
         let msg = Sender::default().observe(&self.policy(world.slow), seen).filter(|_| is_working);
         let level = if world.had(Fault::OldLevel) { 1 } else { 2 };
-        let is_sent = msg.clone().and_then(|msg| msg.at_level::<Msg>(level)).is_some();
+        let is_sent = msg.clone().and_then(|msg| msg.at_level::<Message>(level)).is_some();
         let arrives = is_sent && !world.suffers(Fault::Loss, 2) || world.had(Fault::Echo);
         for actor in 0..world.heard.len() {
             let is_missed = actor == COORDINATOR && world.suffers(Fault::Outage, 5);
@@ -224,7 +224,7 @@ impl System {
     fn deliver(&self, world: &mut World) {
         while let Some(next) = world.network.iter().position(|(_, dst, _)| world.runs(*dst)) {
             let (src, dst, msg) = world.network.remove(next);
-            if let ChainState::Replica(replica) = &world.states[dst] {
+            if let ActorState::Replica(replica) = &world.states[dst] {
                 world.was_stale |= replica.lease.is_live() && !world.is_member(dst);
             }
             self.step(world, dst, Ok((src, msg)));
@@ -246,7 +246,7 @@ impl Model for System {
         self.deliver(&mut world);
         let id = OpId { gateway: GATEWAY.into(), incarnation: 1, lane: 0, seq: 1 };
         let write = Invoke { id, key: "x".into(), op: Op::Put("a".into()), reads: Reads::Any };
-        world.network.push((CLIENT, GATEWAY, Msg::Invoke(write)));
+        world.network.push((CLIENT, GATEWAY, Message::Invoke(write)));
         let start = |slow, fault| World { slow, fault, finished: None, ..world.clone() };
         let faults = [None, Some((Fault::OldLevel, Duration::ZERO))];
         faults.into_iter().flat_map(|fault| [start(0, fault), start(1, fault)]).collect()

@@ -10,7 +10,7 @@ use super::System;
 use super::steps::{self, Sent};
 use chainring_model::busy::INTERVAL;
 use chainring_model::chain::msg::Invoke;
-use chainring_model::chain::{ChainActor, ChainState, Gateway, Key, Msg, Reads, Replica, Row};
+use chainring_model::chain::{Actor, ActorState, Gateway, Key, Message, Reads, Replica, Row};
 use chainring_model::chain::{Timeouts, Timer, View};
 use chainring_model::coordinator::{self, msg::Install};
 use chainring_model::fatal::{Announcer, Named, Rule};
@@ -88,8 +88,8 @@ struct Chain {
 struct World {
     is_fatal: bool,
     view: View,
-    states: Vec<ChainState<Disk>>,
-    inboxes: [VecDeque<Sent<Msg>>; 4],
+    states: Vec<ActorState<Disk>>,
+    inboxes: [VecDeque<Sent<Message>>; 4],
     /// For each replica that executes the long command of its first message: what it says.
     running: [Option<Announcer>; 3],
     named: Named,
@@ -113,12 +113,12 @@ enum Action {
 
 impl World {
     fn is_alive(&self, actor: usize) -> bool {
-        !matches!(self.states[actor], ChainState::Stopped)
+        !matches!(self.states[actor], ActorState::Stopped)
     }
 
-    fn send(&mut self, all: Vec<Sent<Msg>>) {
+    fn send(&mut self, all: Vec<Sent<Message>>) {
         for sent in all {
-            if let Msg::Return(it) = &sent.2 {
+            if let Message::Return(it) = &sent.2 {
                 self.replies.extend(it.outcome.replies().into_iter().flatten().flatten().cloned());
             } else if sent.1 <= GATEWAY && self.is_alive(sent.1) {
                 self.inboxes[sent.1].push_back(sent);
@@ -129,23 +129,21 @@ impl World {
     /// Ends a replica. What it has sent and is not yet handled is lost.
     fn kill(&mut self, replica: usize) {
         self.victims += u8::from(self.running[replica].take().is_some());
-        (self.states[replica], self.inboxes[replica]) = (ChainState::Stopped, VecDeque::new());
+        (self.states[replica], self.inboxes[replica]) = (ActorState::Stopped, VecDeque::new());
         self.inboxes.iter_mut().for_each(|inbox| inbox.retain(|sent| sent.0 != replica));
     }
 }
 
 impl Chain {
-    fn actor(world: &World, id: usize, refuses: bool) -> ChainActor<Disk, Without> {
+    fn actor(world: &World, id: usize, refuses: bool) -> Actor<Disk, Without> {
         let build = ChainActors::new(Timeouts::default(), 1, 0, Without(None));
         // A read goes to two live members only if the client's node is one of them.
         let nearest = (!world.is_fatal).then_some(0.into());
         let machine =
             if refuses { &Commands { refuses: true } } else { &Commands { refuses: false } };
         match id {
-            GATEWAY => {
-                ChainActor::Gateway(build.gateway(CLIENT.into(), nearest, world.view.clone()))
-            }
-            _ => ChainActor::Replica(build.executing(machine).replica()),
+            GATEWAY => Actor::Gateway(build.gateway(CLIENT.into(), nearest, world.view.clone())),
+            _ => Actor::Replica(build.executing(machine).replica()),
         }
     }
 
@@ -210,7 +208,7 @@ impl Model for Chain {
                 op: Op::of_batch(batch),
                 reads: Reads::Eventual,
             };
-            world.send(vec![(CLIENT, GATEWAY, Msg::Invoke(invoke))]);
+            world.send(vec![(CLIENT, GATEWAY, Message::Invoke(invoke))]);
             world
         };
         [true, false].map(start).into()
@@ -239,7 +237,7 @@ impl Model for Chain {
             Action::Deliver(id) => {
                 let refused = Self::handled(world, id, true)?;
                 let fatal = world.named.fatal(id.into(), self.is_read, world.now, self.without);
-                let is_request = matches!(world.inboxes[id][0].2, Msg::Request(_));
+                let is_request = matches!(world.inboxes[id][0].2, Message::Request(_));
                 // The step executes the batch if the machine makes a difference to it.
                 let differs =
                     |it: World| it.states != refused.states || it.inboxes != refused.inboxes;
@@ -268,7 +266,7 @@ impl Model for Chain {
                 next.view.chain.retain(|id| *id != replica.into());
                 next.view.epoch += 1;
                 let install =
-                    Msg::Views(coordinator::Msg::Install(Install { view: next.view.clone() }));
+                    Message::Views(coordinator::Msg::Install(Install { view: next.view.clone() }));
                 next.send((0..=GATEWAY).map(|id| (COORDINATOR, id, install.clone())).collect());
             }
             Action::Retry => {
@@ -290,7 +288,7 @@ impl Model for Chain {
             always("exactly the answered commands take effect", |_, it| {
                 it.replies.is_empty()
                     || it.states.iter().all(|state| match state {
-                        ChainState::Replica(replica) => {
+                        ActorState::Replica(replica) => {
                             [0, executed(&it.replies)].contains(&replica.keys)
                         }
                         _ => true,

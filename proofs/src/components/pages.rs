@@ -1,5 +1,5 @@
-//! A model of a chain's [`Shaping`]: a tail reads pages ahead for its learner, while a client
-//! deletes a key.
+//! A model of a chain's replicas with their [`Shaper`]: a tail reads pages ahead for its learner,
+//! while a client deletes a key.
 //!
 //! Pages and changes arrive in any order, or never. The learner's requests arrive at once. Its
 //! timer fires once, before or after the pages are overdue.
@@ -10,12 +10,13 @@ use super::System;
 use super::steps::{self, Sent};
 use crate::sorted::VecSet;
 use chainring_model::chain::msg::Request;
-use chainring_model::chain::{ChainActor, ChainState, Cursor, Key, Msg, Reads, Replica};
-use chainring_model::chain::{ReplicaState, Row, Timeouts, Timer, Transfer, View};
+use chainring_model::chain::{Actor, ActorState, Cursor, Key, Message, Reads, Replica};
+use chainring_model::chain::{Row, Timeouts, Timer, Transfer, View, replica};
+use chainring_model::internal::{ChainShaper, READS_AHEAD, Shaper};
 use chainring_model::kv::{Op, OpId, Outcome};
-use chainring_model::shaping::{ChainShaping, Link, Network, Rule, Shaping};
+use chainring_model::shaping::{self, Incoming, Link, Network};
 use chainring_model::store::{MapStore, Store};
-use chainring_model::{Without, shipped::ChainActors, shipped::Feature};
+use chainring_model::{Rule, Without, shipped::ChainActors, shipped::Feature};
 use stateright::actor::{Envelope, Id};
 use stateright::{Model, Property};
 use std::time::Duration;
@@ -35,22 +36,51 @@ const SAME: &str = "a learner that has caught up has the tail's data";
 const ONCE: &str = "no page is sent twice before it is overdue";
 const ENDS: &str = "without loss the copy needs no retry";
 
-pub(super) fn systems() -> [System; 2] {
+pub(super) fn systems() -> [System; 3] {
     let ahead = System::new(
         "pages",
         "a tail reads 4 pages ahead for its learner; 1 delete; 1 retry, early or late",
         12_413,
-        Copying,
+        |without| Copying { level: READS_AHEAD, has_older_learner: false, without },
         &[
-            ("each request builds its page again", Rule::PagesOnce, ONCE),
-            ("a learner takes a page that is older than it", Rule::FreshPages, SAME),
-            ("changes pass the pages that were read before", Rule::ChangesWait, ENDS),
+            ("each request builds its page again", Lack::Shaper(shaping::Rule::PagesOnce), ONCE),
+            ("a learner takes a page that is older than it", Lack::Learner, SAME),
+            (
+                "changes pass the pages that were read before",
+                Lack::Shaper(shaping::Rule::ChangesWait),
+                ENDS,
+            ),
         ],
     );
-    [ahead, tables::system()]
+    let upgrade = System::new(
+        "pages-upgrade",
+        "the same at the level before, with a learner and its node of an earlier release",
+        227,
+        |level: Option<u32>| Copying {
+            level: level.unwrap_or(READS_AHEAD - 1),
+            has_older_learner: true,
+            without: Some(Lack::Learner),
+        },
+        &[("a tail reads ahead for a learner of an earlier release", READS_AHEAD, SAME)],
+    );
+    [ahead, upgrade, tables::system()]
 }
 
-struct Copying(Option<Rule>);
+/// The rule that a system lacks.
+#[derive(Clone, Copy)]
+enum Lack {
+    /// The learner takes stale pages.
+    Learner,
+    Shaper(shaping::Rule),
+}
+
+struct Copying {
+    /// The feature level that the tail has been told.
+    level: u32,
+    /// Whether the learner's node holds no message back.
+    has_older_learner: bool,
+    without: Option<Lack>,
+}
 
 struct Unmeasured;
 
@@ -66,17 +96,13 @@ impl Network for Unmeasured {
     fn farthest(&self) -> Duration {
         Duration::ZERO
     }
-
-    fn reads_ahead(&self) -> bool {
-        true
-    }
 }
 
 #[derive(Clone, Debug, Hash)]
 struct World {
-    states: [ChainState<Disk>; 2],
-    shapings: [ChainShaping; 2],
-    to_learner: VecSet<Msg>,
+    states: [ActorState<Disk>; 2],
+    shapers: [ChainShaper<Incoming<Message>>; 2],
+    to_learner: VecSet<Message>,
     now: Duration,
     has_retried: bool,
     /// The number of pages that were sent before any was overdue.
@@ -85,20 +111,15 @@ struct World {
 
 #[derive(Clone, Debug)]
 enum Action {
-    Deliver(Box<Msg>),
+    Deliver(Box<Message>),
     ReadAhead,
     Delete(&'static str),
     RetryAfter(Duration),
 }
 
-fn actor() -> ChainActor<Disk, Without> {
-    let build = ChainActors::new(Timeouts::default(), 1, 1 << 20, Without(None));
-    ChainActor::Replica(build.without(Feature::LeaseWhenAlone).replica().parts(1))
-}
-
 impl World {
-    fn replica(&self, id: usize) -> &ReplicaState<Disk> {
-        let ChainState::Replica(state) = &self.states[id] else { panic!("no replica stops") };
+    fn replica(&self, id: usize) -> &replica::State<Disk> {
+        let ActorState::Replica(state) = &self.states[id] else { panic!("no replica stops") };
         state
     }
 
@@ -109,39 +130,55 @@ impl World {
     fn has_caught_up(&self) -> bool {
         self.has_copied() && self.replica(LEARNER).committed == self.replica(TAIL).committed
     }
+}
 
-    fn arrive(&mut self, (src, dst, msg): Sent<Msg>) {
+impl Copying {
+    fn actor(&self, id: usize) -> Actor<Disk, Without> {
+        let build = ChainActors::new(Timeouts::default(), 1, 1 << 20, Without(None));
+        let replica =
+            build.without(Feature::LeaseWhenAlone).at_level(self.level).replica().parts(1);
+        let is_lax = id == LEARNER && matches!(self.without, Some(Lack::Learner));
+        Actor::Replica(if is_lax { replica.breaking(Rule::PagesFresh) } else { replica })
+    }
+
+    fn arrive(&self, world: &mut World, (src, dst, msg): Sent<Message>) {
+        if dst == LEARNER && self.has_older_learner {
+            return self.handle(world, (src, dst, msg));
+        }
         let sent = Envelope { src: src.into(), dst: dst.into(), msg: Box::new(msg) };
-        if let Some(msg) = self.shapings[dst].hold(&self.states[dst], sent, &Unmeasured, self.now) {
-            self.handle((src, dst, *msg));
+        if let Some(sent) =
+            world.shapers[dst].hold(&world.states[dst], sent, &Unmeasured, world.now)
+        {
+            self.handle(world, (src, dst, *sent.msg));
         }
     }
 
     /// Lets a replica handle the next message that its node has for it, if there is one.
-    fn release(&mut self, id: usize) -> Option<()> {
-        let state = &self.states[id];
-        let sent = self.shapings[id].release(&|_| Some(state), &Unmeasured, Duration::MAX)?;
-        self.handle((sent.src.into(), id, *sent.msg));
+    fn release(&self, world: &mut World, id: usize) -> Option<()> {
+        let state = &world.states[id];
+        let sent = world.shapers[id].release(&|_| Some(state), &Unmeasured, Duration::MAX)?;
+        self.handle(world, (sent.src.into(), id, *sent.msg));
         Some(())
     }
 
-    fn handle(&mut self, sent: Sent<Msg>) {
-        let sent = steps::deliver(&actor(), &mut self.states[sent.1], sent);
-        sent.into_iter().for_each(|sent| self.send(sent));
+    fn handle(&self, world: &mut World, sent: Sent<Message>) {
+        let sent = steps::deliver(&self.actor(sent.1), &mut world.states[sent.1], sent);
+        sent.into_iter().for_each(|sent| self.send(world, sent));
     }
 
-    fn ask(&mut self) {
-        let sent = steps::fire(&actor(), &mut self.states[LEARNER], LEARNER, &Timer::Learn);
-        sent.into_iter().for_each(|sent| self.send(sent));
+    fn ask(&self, world: &mut World) {
+        let learner = &mut world.states[LEARNER];
+        let sent = steps::fire(&self.actor(LEARNER), learner, LEARNER, &Timer::Learn);
+        sent.into_iter().for_each(|sent| self.send(world, sent));
     }
 
-    fn send(&mut self, (src, dst, msg): Sent<Msg>) {
+    fn send(&self, world: &mut World, (src, dst, msg): Sent<Message>) {
         let sent = Envelope { src: src.into(), dst: dst.into(), msg: &msg };
-        Shaping::<ChainState<Disk>, _, _>::on_send(&mut self.shapings[src], sent, self.now);
-        self.pages += usize::from(matches!(msg, Msg::Rows(_)) && self.now.is_zero());
+        Shaper::<ActorState<Disk>, _, _, _>::on_send(&mut world.shapers[src], sent, world.now);
+        world.pages += usize::from(matches!(msg, Message::Rows(_)) && world.now.is_zero());
         match dst {
-            TAIL => self.arrive((src, dst, msg)),
-            LEARNER => self.to_learner.insert(msg),
+            TAIL => self.arrive(world, (src, dst, msg)),
+            LEARNER => world.to_learner.insert(msg),
             _ => {}
         }
     }
@@ -165,11 +202,17 @@ impl Model for Copying {
             tail.put(Key::Data(key.into()), Row::Data { index: 1, value: "v".into() });
         }
         let states = [(TAIL, tail), (LEARNER, learner)];
-        let states = states.map(|(id, disk)| steps::start(&actor(), id, disk));
-        let shapings = [self.0; 2].map(ChainShaping::new);
-        let (to_learner, now, has_retried, pages) = Default::default();
-        let mut world = World { states, shapings, to_learner, now, has_retried, pages };
-        world.ask();
+        let states = states.map(|(id, disk)| steps::start(&self.actor(id), id, disk));
+        let without = if let Some(Lack::Shaper(rule)) = self.without { Some(rule) } else { None };
+        let mut world = World {
+            states,
+            shapers: [without; 2].map(ChainShaper::new),
+            to_learner: VecSet::new(),
+            now: Duration::ZERO,
+            has_retried: false,
+            pages: 0,
+        };
+        self.ask(&mut world);
         vec![world]
     }
 
@@ -192,39 +235,50 @@ impl Model for Copying {
         match action {
             Action::Deliver(msg) => {
                 world.to_learner.remove(&msg);
-                world.arrive((TAIL, LEARNER, *msg));
-                while world.release(LEARNER).is_some() {}
+                self.arrive(&mut world, (TAIL, LEARNER, *msg));
+                while self.release(&mut world, LEARNER).is_some() {}
             }
-            Action::ReadAhead => world.release(TAIL)?,
+            Action::ReadAhead => self.release(&mut world, TAIL)?,
             Action::Delete(key) => {
                 let id = OpId { gateway: GATEWAY.into(), incarnation: 1, lane: 0, seq: 2 };
                 let request = Request { id, key: key.into(), op: Op::Delete, reads: Reads::Any };
-                world.arrive((GATEWAY, TAIL, Msg::Request(request)));
+                self.arrive(&mut world, (GATEWAY, TAIL, Message::Request(request)));
             }
             Action::RetryAfter(time) => {
                 (world.now, world.has_retried) = (time, true);
-                world.ask();
+                self.ask(&mut world);
             }
         }
         Some(world)
     }
 
+    fn format_action(&self, action: &Action) -> String {
+        match action {
+            Action::Deliver(msg) => format!("the learner gets {msg:?}"),
+            Action::ReadAhead => "the tail reads a page ahead".into(),
+            Action::Delete(key) => format!("a client deletes {key}"),
+            Action::RetryAfter(time) => format!("the learner asks again after {time:?}"),
+        }
+    }
+
     fn properties(&self) -> Vec<Property<Self>> {
         let (always, sometimes) = (Property::<Self>::always, Property::<Self>::sometimes);
-        vec![
+        let mut properties = vec![
             always(SAME, |_, it| {
                 let data = |id| KEYS.map(|key| it.replica(id).value(&key.into()));
                 !it.has_caught_up() || data(LEARNER) == data(TAIL)
             }),
             always(ONCE, |_, it| it.pages <= PAGES),
             always(ENDS, |_, it| it.has_retried || !it.to_learner.is_empty() || it.has_copied()),
-            sometimes("all pages are under way at once", |_, it| {
-                let pages = it.to_learner.iter().filter(|msg| matches!(msg, Msg::Rows(_)));
-                !it.has_retried && pages.count() == PAGES
-            }),
             sometimes("the learner catches up with the delete", |_, it| {
                 it.has_caught_up() && it.replica(LEARNER).committed == 2
             }),
-        ]
+        ];
+        let ahead = sometimes("all pages are under way at once", |_, it| {
+            let pages = it.to_learner.iter().filter(|msg| matches!(msg, Message::Rows(_)));
+            !it.has_retried && pages.count() == PAGES
+        });
+        properties.extend((self.level >= READS_AHEAD).then_some(ahead));
+        properties
     }
 }

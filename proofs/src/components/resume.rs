@@ -11,8 +11,8 @@ use crate::machine::{self, single};
 use crate::sorted::VecSet;
 use chainring_model::Without;
 use chainring_model::chain::msg::{Caught, Reply, Request, Resumed};
-use chainring_model::chain::{ChainActor, ChainState, Cursor, Key, Msg, Reads, Replica};
-use chainring_model::chain::{ReplicaState, Report, Row, Timeouts, Timer, Transfer, View};
+use chainring_model::chain::{Actor, ActorState, Cursor, Key, Message, Reads, Replica};
+use chainring_model::chain::{Report, Row, Timeouts, Timer, Transfer, View, replica};
 use chainring_model::coordinator::{self, msg::Install};
 use chainring_model::kv::{Op, OpId};
 use chainring_model::shipped::{ChainActors, Feature};
@@ -50,28 +50,28 @@ struct Resuming {
 
 #[derive(Clone, Debug, Hash)]
 struct World {
-    states: [ChainState<Disk>; 2],
-    network: VecSet<Sent<Msg>>,
+    states: [ActorState<Disk>; 2],
+    network: VecSet<Sent<Message>>,
     is_ready: bool,
     has_copied_all: bool,
     /// What the old tail has stored and replied.
-    expected: (Option<Row>, VecSet<Msg>),
+    expected: (Option<Row>, VecSet<Message>),
     has_wrong_reply: bool,
 }
 
 #[derive(Clone, Debug)]
 enum Action {
-    Deliver(Box<Sent<Msg>>),
+    Deliver(Box<Sent<Message>>),
     Fire(usize, Timer),
     AppendLearner,
     RemoveHead,
 }
 
-fn actor(copies: usize) -> ChainActor<Disk, Without> {
+fn actor(copies: usize) -> Actor<Disk, Without> {
     let build = ChainActors::new(Timeouts::default(), copies, 1 << 20, Without(None));
     let off = [Feature::LeaseWhenAlone, Feature::Probes, Feature::Complaints, Feature::Backoff];
     let build = off.into_iter().fold(build.executing(machine::INTACT), ChainActors::without);
-    ChainActor::Replica(build.replica().parts(1))
+    Actor::Replica(build.replica().parts(1))
 }
 
 fn view(epoch: u64, chain: &[usize], has_learner: bool) -> View {
@@ -80,32 +80,32 @@ fn view(epoch: u64, chain: &[usize], has_learner: bool) -> View {
     View { learner, ..view.decided_by(vec![COORDINATOR.into()]) }
 }
 
-fn replica(state: &ChainState<Disk>) -> &ReplicaState<Disk> {
-    let ChainState::Replica(state) = state else { panic!("no replica stops") };
+fn replica(state: &ActorState<Disk>) -> &replica::State<Disk> {
+    let ActorState::Replica(state) = state else { panic!("no replica stops") };
     state
 }
 
-fn row(state: &ChainState<Disk>) -> Option<Row> {
+fn row(state: &ActorState<Disk>) -> Option<Row> {
     replica(state).store.get(&Key::Data("x".into()))
 }
 
 /// Lets a replica handle a message and sync. Returns what it sends to others.
 fn handle(
-    actor: &ChainActor<Disk, Without>,
-    state: &mut ChainState<Disk>,
-    sent: Sent<Msg>,
-) -> Vec<Sent<Msg>> {
+    actor: &Actor<Disk, Without>,
+    state: &mut ActorState<Disk>,
+    sent: Sent<Message>,
+) -> Vec<Sent<Message>> {
     let sent = steps::deliver(actor, state, sent).into_iter();
     sent.flat_map(|it| if it.0 == it.1 { handle(actor, state, it) } else { vec![it] }).collect()
 }
 
-fn request(seq: u64, (op, is_batch): (Op, bool)) -> Msg {
+fn request(seq: u64, (op, is_batch): (Op, bool)) -> Message {
     let (mut key, mut op) = ("x".into(), op);
     if is_batch {
         single::convert_for_chain(&mut key, &mut op);
     }
     let id = OpId { gateway: GATEWAY.into(), incarnation: 1, lane: 0, seq };
-    Msg::Request(Request { id, key, op, reads: Reads::Any })
+    Message::Request(Request { id, key, op, reads: Reads::Any })
 }
 
 impl Resuming {
@@ -122,7 +122,7 @@ impl Resuming {
         let transfer = Transfer::Learning { since: 1, place: Cursor::Done };
         empty.put(Key::Transfer, Row::Transfer(transfer));
         let mut learner = steps::start(&actor(2), LEARNER, empty);
-        let caught = Msg::Caught(Caught { since: 1, upto: 0, done: true });
+        let caught = Message::Caught(Caught { since: 1, upto: 0, done: true });
         for changes in handle(&actor(1), &mut old, (LEARNER, OLD_TAIL, caught)) {
             handle(&actor(2), &mut learner, changes);
         }
@@ -143,30 +143,32 @@ impl Resuming {
 
     fn install(&self, world: &mut World, view: &View) {
         for id in [TAIL, LEARNER] {
-            let msg = Msg::Views(coordinator::Msg::Install(Install { view: view.clone() }));
+            let msg = Message::Views(coordinator::Msg::Install(Install { view: view.clone() }));
             self.deliver(world, (COORDINATOR, id, msg));
         }
     }
 
-    fn deliver(&self, world: &mut World, sent: Sent<Msg>) {
+    fn deliver(&self, world: &mut World, sent: Sent<Message>) {
         let sent = handle(&actor(2), &mut world.states[sent.1], sent);
         sent.into_iter().for_each(|sent| self.send(world, sent));
     }
 
-    fn send(&self, world: &mut World, (src, dst, mut msg): Sent<Msg>) {
+    fn send(&self, world: &mut World, (src, dst, mut msg): Sent<Message>) {
         match &mut msg {
-            Msg::Resumed(Resumed { goes_on, .. }) => *goes_on |= self.always_resumes,
-            Msg::Rows(_) => world.has_copied_all = true,
-            Msg::Reply(Reply { .. }) => world.has_wrong_reply |= !world.expected.1.contains(&msg),
-            Msg::Views(coordinator::Msg::Report(Report::Ready { .. })) => world.is_ready = true,
+            Message::Resumed(Resumed { goes_on, .. }) => *goes_on |= self.always_resumes,
+            Message::Rows(_) => world.has_copied_all = true,
+            Message::Reply(Reply { .. }) => {
+                world.has_wrong_reply |= !world.expected.1.contains(&msg)
+            }
+            Message::Views(coordinator::Msg::Report(Report::Ready { .. })) => world.is_ready = true,
             _ => {}
         }
         if dst <= LEARNER {
             // Only the newest message of each kind stays, but for updates.
-            let is_replaced = |(_, to, old): &Sent<Msg>| {
+            let is_replaced = |(_, to, old): &Sent<Message>| {
                 *to == dst
                     && std::mem::discriminant(old) == std::mem::discriminant(&msg)
-                    && !matches!(msg, Msg::Update(_))
+                    && !matches!(msg, Message::Update(_))
             };
             world.network.retain(|sent| !is_replaced(sent));
             world.network.insert((src, dst, msg));

@@ -9,9 +9,9 @@ use super::steps::{self, Sent};
 use crate::sorted::VecSet;
 use chainring_model::Without;
 use chainring_model::chain::msg::{Reply, Request};
-use chainring_model::chain::snapshot::{BeforeWrite, Received, is_readable};
-use chainring_model::chain::{ChainActor, ChainState, Cursor, Key, Msg, Reads, Replica};
-use chainring_model::chain::{ReplicaState, Row, Timeouts, Timer, Transfer, View};
+use chainring_model::chain::snapshot::{BeforeWrite, Received, has_committed_rows};
+use chainring_model::chain::{Actor, ActorState, Cursor, Key, Message, Reads, Replica};
+use chainring_model::chain::{Row, Timeouts, Timer, Transfer, View, replica};
 use chainring_model::coordinator::{self, msg::Install, msg::Lease};
 use chainring_model::kv::{Op, OpId};
 use chainring_model::shipped::{ChainActors, Feature};
@@ -70,8 +70,8 @@ enum Reader {
 #[derive(Clone, Debug, Hash)]
 struct World {
     view: View,
-    states: [ChainState<Disk>; 3],
-    network: VecSet<Sent<Msg>>,
+    states: [ActorState<Disk>; 3],
+    network: VecSet<Sent<Message>>,
     has_written: bool,
     is_acknowledged: bool,
     reader: Reader,
@@ -82,7 +82,7 @@ struct World {
 #[derive(Clone, Debug)]
 enum Action {
     Write,
-    Deliver(Box<Sent<Msg>>),
+    Deliver(Box<Sent<Message>>),
     CopyFirstPage,
     EndLeaseAndRemove(usize),
     BeginBackup(usize),
@@ -90,34 +90,36 @@ enum Action {
     ReadAt(usize),
 }
 
-fn actor() -> ChainActor<Disk, Without> {
+fn actor() -> Actor<Disk, Without> {
     let build = ChainActors::new(Timeouts::default(), 1, 1 << 20, Without(None));
-    ChainActor::Replica(build.without(Feature::Probes).replica().parts(1))
+    Actor::Replica(build.without(Feature::Probes).replica().parts(1))
 }
 
 impl World {
-    fn replica(&self, id: usize) -> &ReplicaState<Disk> {
-        let ChainState::Replica(state) = &self.states[id] else { panic!("no replica stops") };
+    fn replica(&self, id: usize) -> &replica::State<Disk> {
+        let ActorState::Replica(state) = &self.states[id] else { panic!("no replica stops") };
         state
     }
 
     fn write(&mut self, lane: u32) {
         let id = OpId { gateway: GATEWAY.into(), incarnation: 1, lane, seq: 1 };
         let (key, op) = (KEYS[lane as usize].into(), Op::Put("a".into()));
-        let request = Msg::Request(Request { id, key, op, reads: Reads::Any });
+        let request = Message::Request(Request { id, key, op, reads: Reads::Any });
         self.deliver((GATEWAY, self.view.chain[0].into(), request));
     }
 
-    fn deliver(&mut self, sent: Sent<Msg>) {
+    fn deliver(&mut self, sent: Sent<Message>) {
         for (src, dst, msg) in steps::deliver(&actor(), &mut self.states[sent.1], sent) {
             match msg {
-                Msg::Reply(Reply { id: OpId { lane: 0, .. }, .. }) => self.is_acknowledged = true,
-                Msg::Reply(_) if self.reader == Reader::Large(None) => {
+                Message::Reply(Reply { id: OpId { lane: 0, .. }, .. }) => {
+                    self.is_acknowledged = true
+                }
+                Message::Reply(_) if self.reader == Reader::Large(None) => {
                     let row = self.replica(src).store.get(&Key::Data(KEYS[1].into()));
                     let Some(Row::Data { index, .. }) = row else { panic!("it is applied") };
                     self.reader = Reader::Large(Some(BeforeWrite(index)));
                 }
-                Msg::Rows(_) => {
+                Message::Rows(_) => {
                     _ = steps::deliver(&actor(), &mut self.states[dst], (src, dst, msg))
                 }
                 _ if src == dst => self.deliver((src, dst, msg)),
@@ -145,7 +147,7 @@ impl Reading {
             }
             Reader::Idle | Reader::Large(None) | Reader::Done { .. } => false,
         };
-        is_new_enough && (is_readable(id.into(), replica) || !self.keeps(Rule::Member))
+        is_new_enough && (has_committed_rows(id.into(), replica) || !self.keeps(Rule::Member))
     }
 }
 
@@ -170,7 +172,7 @@ impl Model for Reading {
         let mut world =
             World { view, states, network, has_written, is_acknowledged, reader, must_find };
         for id in 0..LEARNER {
-            let grant = Msg::Views(coordinator::Msg::Lease(Lease { boot: 1, n: 1 }));
+            let grant = Message::Views(coordinator::Msg::Lease(Lease { boot: 1, n: 1 }));
             world.deliver((COORDINATOR, id, grant));
         }
         vec![world]
@@ -219,7 +221,7 @@ impl Model for Reading {
                 let (epoch, chain) = (2, vec![(1 - id).into()]);
                 world.view = View { epoch, chain, learner: None, ..world.view };
                 let install = coordinator::Msg::Install(Install { view: world.view.clone() });
-                world.network.insert((COORDINATOR, 1 - id, Msg::Views(install)));
+                world.network.insert((COORDINATOR, 1 - id, Message::Views(install)));
             }
             Action::BeginBackup(id) => {
                 let replica = world.replica(id);

@@ -3,10 +3,8 @@
 use crate::checker::walk::kind;
 use crate::membership::world::ProofActor as Detector;
 use crate::refinement::{Call, Event};
-use chainring_model::chain::encoding::{Message, route};
-use chainring_model::chain::{self, ChainActor, ChainState};
+use chainring_model::chain::{self, Message};
 use chainring_model::coordinator::Msg::Report;
-use chainring_model::encoding::Route;
 use chainring_model::kv::Op;
 use chainring_model::ring;
 use chainring_model::store::Store;
@@ -73,17 +71,28 @@ fn insert(kinds: &mut BTreeSet<Kind>, kind: &Kind) {
     }
 }
 
-impl<S: Store<chain::Key, chain::Row>, M: Mechanisms> Classified for ChainActor<S, M> {
-    fn message(state: &ChainState<S>, src: Id, dst: Id, msg: &chain::Msg, is_sent: bool) -> String {
-        let ChainState::Replica(replica) = state else { return of_chain(msg, Route::ToPeer) };
-        let view = &replica.view;
-        let is_to_client = is_sent && !view.chain.contains(&dst) && view.learner() != Some(dst);
-        let is_notice = is_to_client && matches!(msg, chain::Msg::Update(_));
-        of_chain(msg, if is_notice { Route::ToClient } else { route(src, dst, view) })
+impl<S: Store<chain::Key, chain::Row>, M: Mechanisms> Classified for chain::Actor<S, M> {
+    fn message(state: &Self::State, _: Id, dst: Id, msg: &Message, _: bool) -> String {
+        let name = match (msg, state) {
+            (Message::Request(request), _) => match (request.op.batch(), request.op.is_read()) {
+                (Some(_), true) => "ReadBatch",
+                (Some(_), false) => "WriteBatch",
+                (None, true) => "Read",
+                (None, false) => "Write",
+            },
+            (Message::Update(update), _) if update.entry.op.is_plain() => "Update of an operation",
+            (Message::Invoke(invoke), _) => return invocation(&invoke.op),
+            // A node's head gets `Committed` as `Durable`.
+            (Message::Durable(_) | Message::Committed(_), chain::ActorState::Replica(replica)) => {
+                return decoded(&msg.clone().heard_by(dst, &replica.view));
+            }
+            _ => return decoded(msg),
+        };
+        name.to_string()
     }
 
-    fn is_report(&self, msg: &chain::Msg) -> bool {
-        matches!((self, msg), (ChainActor::Coordinator(_), chain::Msg::Views(Report(_))))
+    fn is_report(&self, msg: &Message) -> bool {
+        matches!((self, msg), (chain::Actor::Coordinator(_), Message::Views(Report(_))))
     }
 }
 
@@ -115,19 +124,6 @@ impl Classified for Detector {
         // A ring wraps its failure detector's report in this variant.
         if let membership::Msg::Report(_) = msg { "Members".to_string() } else { kind(msg) }
     }
-}
-
-fn of_chain(msg: &chain::Msg, route: Route) -> String {
-    let name = match Message::decode(msg.clone(), route) {
-        Message::ReadBatch(_) => "ReadBatch",
-        Message::WriteBatch(_) => "WriteBatch",
-        Message::Read(_) => "Read",
-        Message::Write(_) => "Write",
-        Message::Update(update) if update.entry.op.is_plain() => "Update of an operation",
-        Message::Other(chain::Msg::Invoke(invoke)) => return invocation(&invoke.op),
-        other => return decoded(&other),
-    };
-    name.to_string()
 }
 
 fn invocation(op: &Op) -> String {

@@ -5,9 +5,8 @@ use crate::history::batches;
 use crate::machine::single;
 use crate::refinement;
 use crate::source::{Handler, identifier};
-use chainring_model::chain::encoding::{self, Message};
 use chainring_model::chain::msg::{Ack, Durable, Invoke, Reply, Request, Return, Update};
-use chainring_model::chain::{self, ChainActor, ChainState};
+use chainring_model::chain::{self, Message};
 use chainring_model::coordinator::msg::Install;
 use chainring_model::coordinator::{self, Coordinator, CoordinatorState, StateOf};
 use chainring_model::encoding::{Route, print_decoded};
@@ -201,6 +200,15 @@ fn of_coordinator<V: coordinator::View, R, S>(
     decided.into_iter().chain(suspects.map(|id| format!("suspects {id:?}"))).collect()
 }
 
+/// Names a chain's request by what it carries.
+fn request_name(request: &Request) -> &'static str {
+    match request.op.batch() {
+        Some(batch) if batch.is_read => "ReadBatch",
+        Some(_) => "WriteBatch",
+        None => "Request",
+    }
+}
+
 /// Formats a chain's view, from head to tail.
 fn chain_view(view: &chain::View) -> String {
     let learner = view.learner.map(|(id, _)| format!(", {id:?} learns"));
@@ -211,16 +219,16 @@ fn ids<'a>(ids: impl IntoIterator<Item = &'a Id>) -> String {
     ids.into_iter().map(|id| format!("{id:?}")).collect::<Vec<_>>().join(" ")
 }
 
-impl<S, M> Depict for ChainActor<S, M>
+impl<S, M> Depict for chain::Actor<S, M>
 where
     S: Store<chain::Key, chain::Row>,
     M: Mechanisms,
 {
-    fn marks(before: &ChainState<S>, after: &ChainState<S>) -> Vec<String> {
+    fn marks(before: &chain::ActorState<S>, after: &chain::ActorState<S>) -> Vec<String> {
         match (before, after) {
-            (before, ChainState::Replica(after)) => {
+            (before, chain::ActorState::Replica(after)) => {
                 let before = match before {
-                    ChainState::Replica(before) => Some(before),
+                    chain::ActorState::Replica(before) => Some(before),
                     _ => None,
                 };
                 let mut marks =
@@ -239,82 +247,58 @@ where
                 }
                 marks
             }
-            (ChainState::Gateway(before), ChainState::Gateway(after)) => {
+            (chain::ActorState::Gateway(before), chain::ActorState::Gateway(after)) => {
                 changed(Some(&before.view), &after.view, |it| chain_view(it))
             }
-            (ChainState::Coordinator(before), ChainState::Coordinator(after)) => {
+            (chain::ActorState::Coordinator(before), chain::ActorState::Coordinator(after)) => {
                 of_coordinator(Some(before), after, chain_view)
             }
             _ => Vec::new(),
         }
     }
 
-    fn operation(msg: &chain::Msg) -> Option<OperationEvent> {
-        if let chain::Msg::Invoke(Invoke { id, key, op, .. }) = msg {
+    fn operation(msg: &Message) -> Option<OperationEvent> {
+        if let Message::Invoke(Invoke { id, key, op, .. }) = msg {
             let (key, op) = single::operation(op).unwrap_or((key.clone(), op.clone()));
             return Some(OperationEvent::Begins(*id, key, op));
         }
-        if let chain::Msg::Return(returned) = msg {
+        if let Message::Return(returned) = msg {
             Some(OperationEvent::ends(returned))
         } else {
             None
         }
     }
 
-    fn label(msg: &chain::Msg) -> Option<String> {
-        Self::label_on(msg, Route::ToPeer)
-    }
-
-    fn label_on(msg: &chain::Msg, route: Route) -> Option<String> {
-        Some(match Message::decode(msg.clone(), route) {
-            Message::ReadBatch(it) => format!("ReadBatch: {}", spelled(&it.key, &it.op)),
-            Message::WriteBatch(it) => format!("WriteBatch: {}", spelled(&it.key, &it.op)),
-            Message::Read(it) | Message::Write(it) => {
-                format!("Request: {}", spelled(&it.key, &it.op))
-            }
+    fn label(msg: &Message) -> Option<String> {
+        Some(match msg {
+            Message::Request(it) => format!("{}: {}", request_name(it), spelled(&it.key, &it.op)),
             Message::Update(Update { index, entry, .. }) => {
                 format!("Update {index}: {}", spelled(&entry.key, &entry.op))
             }
-            Message::CommitNotice { index, entry, .. } => {
+            Message::CommitNotice(Update { index, entry, .. }) => {
                 format!("CommitNotice {index}: {}", spelled(&entry.key, &entry.op))
             }
             Message::Rows(page) => format!("Rows as of index {}", page.committed),
             Message::Changes(changes) => format!("Changes from index {}", changes.from),
-            Message::Synced { index, .. } => format!("Synced up to {index}"),
+            Message::Synced(Durable { index, .. }) => format!("Synced up to {index}"),
             Message::Durable(Durable { index, .. }) => format!("Durable up to {index}"),
-            Message::Committed { index, .. } => format!("Committed up to {index}"),
+            Message::Committed(Durable { index, .. }) => format!("Committed up to {index}"),
             Message::Ack(Ack { index, .. }) => format!("Ack {index}"),
-            Message::Install(Install { view }) => format!("Install {}", chain_view(&view)),
-            Message::Other(chain::Msg::Reply(Reply { outcome, .. })) => {
-                format!("Reply: {}", told(&outcome))
+            Message::Views(coordinator::Msg::Install(Install { view })) => {
+                format!("Install {}", chain_view(view))
             }
+            Message::Reply(Reply { outcome, .. }) => format!("Reply: {}", told(outcome)),
             _ => return None,
         })
     }
 
-    fn print(msg: &chain::Msg, route: Route) -> String {
-        let batch = |name: &str, Request { id, op, reads, .. }: &Request| {
-            format!("{name} {{ id: {id:?}, batch: {}, reads: {reads:?} }}", print_decoded(op))
-        };
-        let decoded = Message::decode(msg.clone(), route);
-        match &decoded {
-            Message::ReadBatch(request) => batch("ReadBatch", request),
-            Message::WriteBatch(request) => batch("WriteBatch", request),
-            Message::Synced { .. }
-            | Message::CommitNotice { .. }
-            | Message::CommitQuery { .. }
-            | Message::Committed { .. }
-            | Message::DataDiverged { .. } => print_decoded(&decoded),
+    fn print(msg: &Message, _: Route) -> String {
+        match msg {
+            Message::Request(request @ Request { id, op, reads, .. }) if op.batch().is_some() => {
+                let name = request_name(request);
+                format!("{name} {{ id: {id:?}, batch: {}, reads: {reads:?} }}", print_decoded(op))
+            }
             _ => print_decoded(msg),
-        }
-    }
-
-    fn route(src: Id, dst: Id, receiver: &ChainState<S>) -> Route {
-        match receiver {
-            ChainState::Replica(replica) => encoding::route(src, dst, &replica.view),
-            ChainState::Script(_) => Route::ToClient,
-            _ if src == dst => Route::ToSelf,
-            _ => Route::ToPeer,
         }
     }
 
@@ -324,28 +308,28 @@ where
 
     fn letter(&self) -> char {
         match self {
-            ChainActor::Replica(_) => 'r',
-            ChainActor::Gateway(_) => 'g',
-            ChainActor::Script(_) => 's',
-            ChainActor::Coordinator(_) => 'c',
+            chain::Actor::Replica(_) => 'r',
+            chain::Actor::Gateway(_) => 'g',
+            chain::Actor::Script(_) => 's',
+            _ => 'c',
         }
     }
 
     fn is_client(&self) -> bool {
-        matches!(self, ChainActor::Script(_))
+        matches!(self, chain::Actor::Script(_))
     }
 
-    fn stages_of_message(Envelope { src, dst, msg }: Envelope<&chain::Msg>) -> Vec<Stage> {
-        if let chain::Msg::Invoke(Invoke { id, .. }) = msg {
+    fn stages_of_message(Envelope { src, dst, msg }: Envelope<&Message>) -> Vec<Stage> {
+        if let Message::Invoke(Invoke { id, .. }) = msg {
             return vec![Stage::Waits(*id)];
         }
-        if let chain::Msg::Request(Request { id, .. }) = msg {
+        if let Message::Request(Request { id, .. }) = msg {
             return vec![Stage::Begins(*id)];
         }
-        if let chain::Msg::Scan(scan) = msg {
+        if let Message::Scan(scan) = msg {
             return listing_begins(src, scan.ticket);
         }
-        let chain::Msg::Scanned(page) = msg else { return Vec::new() };
+        let Message::Scanned(page) = msg else { return Vec::new() };
         let keys: Vec<_> = page.keys.iter().map(|key| key.escape_ascii().to_string()).collect();
         listing_ends(dst, page.ticket, &keys, page.total)
     }

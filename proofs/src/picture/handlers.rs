@@ -2,8 +2,7 @@
 
 use crate::refinement::{Call, Event};
 use crate::source::{Handler, identifier};
-use chainring_model::chain::encoding::{self, Message};
-use chainring_model::chain::{self, ChainActor, ChainState};
+use chainring_model::chain::{self, Message};
 use chainring_model::internal::is_of_other_epoch;
 use chainring_model::mechanism::Mechanisms;
 use chainring_model::ring;
@@ -14,22 +13,26 @@ use std::fmt::Debug;
 /// The functions that get a start, a message and a timer.
 const ENTRIES: [&str; 3] = ["on_start", "on_msg", "on_timeout"];
 
-pub(super) fn of_chain<S, M>(call: &Call<'_, ChainActor<S, M>>) -> Handler
+pub(super) fn of_chain<S, M>(call: &Call<'_, chain::Actor<S, M>>) -> Handler
 where
     S: Store<chain::Key, chain::Row>,
     M: Mechanisms,
 {
-    let mut handler = match call.actor {
-        ChainActor::Replica(_) => of_module("chain/replica", ENTRIES, call),
-        ChainActor::Gateway(_) => of_module("chain/gateway", ENTRIES, call),
-        ChainActor::Script(_) => of_module("chain/script", ENTRIES, call),
-        ChainActor::Coordinator(_) => of_coordinator(call),
-    };
-    if let (Event::Deliver(src, msg), ChainState::Replica(state)) = (&call.event, call.before) {
-        let route = encoding::route(*src, call.id, &state.view);
-        handler.variant = Some(variant(&Message::decode((*msg).clone(), route)));
+    let module = "chain/replica";
+    match (call.actor, &call.event) {
+        (chain::Actor::Replica(_), Event::Deliver(_, Message::Request(request))) => {
+            let function = match request.op.batch() {
+                _ if !request.op.is_read() => "on_write",
+                Some(_) => "on_read_batch",
+                None => "on_read",
+            };
+            Handler { module, function, variant: None }
+        }
+        (chain::Actor::Replica(_), _) => of_module(module, ENTRIES, call),
+        (chain::Actor::Gateway(_), _) => of_module("chain/gateway", ENTRIES, call),
+        (chain::Actor::Script(_), _) => of_module("chain/script", ENTRIES, call),
+        _ => of_coordinator(call),
     }
-    handler
 }
 
 pub(super) fn of_ring<S, M>(call: &Call<'_, ring::Actor<S, M>>) -> Option<Handler>

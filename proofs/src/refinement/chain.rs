@@ -27,10 +27,12 @@ mod tables;
 mod tail;
 mod views;
 
+pub use crate::compat::chain_actors::map;
+
 use super::{Broken, Call, Event, Exemption, Steps, Verdict};
 use chainring_model::Mechanisms;
-use chainring_model::chain::encoding::{Message, route};
-use chainring_model::chain::{ChainActor, ChainState, Key, Msg, Row};
+use chainring_model::chain::{Actor, ActorState, Key, Message, Row};
+use chainring_model::internal::reads_ahead;
 use chainring_model::kv::OpId;
 use chainring_model::machine::{Machine, Rows};
 use chainring_model::release::Release;
@@ -65,10 +67,12 @@ struct ReplicaCall<'a> {
     /// Whether the save is synced before any message leaves, and before the next call.
     is_barrier: bool,
     /// The messages that leave at once, with their receivers.
-    early: Vec<(Id, &'a Msg)>,
+    early: Vec<(Id, &'a Message)>,
     /// The messages that wait for the sync.
-    late: Vec<(Id, &'a Msg)>,
+    late: Vec<(Id, &'a Message)>,
     has_lease: bool,
+    /// Whether a page may have been read before the replica asked for it.
+    reads_ahead: bool,
     /// Whether the replica counts as whole after the call.
     is_whole: bool,
     /// Whether `store` is the last one that was saved.
@@ -84,7 +88,7 @@ struct ReplicaCall<'a> {
 }
 
 impl ReplicaCall<'_> {
-    fn sent(&self) -> impl Iterator<Item = &Msg> {
+    fn sent(&self) -> impl Iterator<Item = &Message> {
         self.early.iter().chain(&self.late).map(|(_, msg)| *msg)
     }
 
@@ -100,40 +104,40 @@ impl ReplicaCall<'_> {
 }
 
 /// Checks a call of any actor of a chain. `machine` is the one that its replicas have.
-pub fn map<S: Store<Key, Row>, M: Mechanisms>(
-    call: &Call<'_, ChainActor<S, M>>,
+pub fn map_call<S: Store<Key, Row>, M: Mechanisms>(
+    call: &Call<'_, Actor<S, M>>,
     machine: Option<&dyn Machine>,
     steps: &mut Steps,
 ) -> Verdict {
-    super::coordinators::map_chain(call, steps)?;
+    super::coordinators::map_chain_call(call, steps)?;
     let steps = steps.of("chain");
     let (id, actor) = (call.id, call.actor);
     let incomplete =
         |steps: &Steps| steps.broken("the store lacks its view or commit index".into());
     let on_disk =
         |store: &S, steps: &Steps| Fields::on_disk(id, store).ok_or_else(|| incomplete(steps));
-    let received = if let Event::Deliver(src, msg) = call.event { Some((src, msg)) } else { None };
+    let received = if let Event::Deliver(_, msg) = call.event { Some(msg) } else { None };
     let (before, old_store, after) = match (&call.event, call.before, call.after) {
-        (Event::Start(store), _, ChainState::Replica(after)) => {
+        (Event::Start(store), _, ActorState::Replica(after)) => {
             let store = store.ok_or_else(|| incomplete(steps))?;
             (on_disk(store, steps)?, store, after)
         }
-        (Event::Start(_), _, ChainState::Gateway(after)) => {
+        (Event::Start(_), _, ActorState::Gateway(after)) => {
             return gateway::check(call, None, after, steps);
         }
-        (Event::Start(_), _, ChainState::Coordinator(_)) => return Ok(()),
-        (_, ChainState::Replica(before), ChainState::Replica(after)) => {
+        (Event::Start(_), _, ActorState::Coordinator(_)) => return Ok(()),
+        (_, ActorState::Replica(before), ActorState::Replica(after)) => {
             (Fields::of(before), &before.store, after)
         }
-        (_, ChainState::Gateway(before), ChainState::Gateway(after)) => {
+        (_, ActorState::Gateway(before), ActorState::Gateway(after)) => {
             return gateway::check(call, Some(before), after, steps);
         }
-        (_, ChainState::Coordinator(before), ChainState::Coordinator(after)) => {
-            let before = views::Known::of(before, received.map(|(_, msg)| msg));
+        (_, ActorState::Coordinator(before), ActorState::Coordinator(after)) => {
+            let before = views::Known::of(before, received);
             let after = views::Known::of(after, call.sent().map(|(_, msg)| msg));
             return views::check(&before, &after, steps);
         }
-        (_, _, ChainState::Stopped) => {
+        (_, _, ActorState::Stopped) => {
             return steps.need("a stopped actor does nothing", call.out.is_empty());
         }
         _ => return steps.skip(),
@@ -145,17 +149,17 @@ pub fn map<S: Store<Key, Row>, M: Mechanisms>(
     let call = ReplicaCall {
         id,
         is_start,
-        received: received
-            .map(|(src, msg)| Message::decode(msg.clone(), route(src, id, &before.view))),
+        received: received.map(|msg| msg.clone().heard_by(id, &before.view)),
         before,
         after: Fields::of(after),
         saved: call.saved().map(|store| on_disk(store, steps)).transpose()?,
         is_barrier: is_start && actor.starts_durably()
-            || received.is_some_and(|(_, msg)| actor.is_barrier(msg)),
+            || received.is_some_and(|msg| actor.is_barrier(msg)),
         early,
         late,
         // Without coordinators no view can remove a member.
         has_lease: after.lease.is_live() || after.view.coordinators.is_empty(),
+        reads_ahead: matches!(actor, Actor::Replica(it) if reads_ahead(it)),
         is_whole: after.is_whole(),
         has_saved_all: *call.saved().unwrap_or(old_store) == after.store,
         rows: after,

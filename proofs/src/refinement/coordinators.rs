@@ -13,9 +13,11 @@ mod consensus;
 mod facts;
 mod lease;
 
+pub use crate::compat::chain_actors::map_chain;
+
 use super::{Broken, Call, Event, Exemption, Steps, Verdict};
 use chainring_model::Mechanisms;
-use chainring_model::chain::{self, ChainActor, ChainState};
+use chainring_model::chain;
 use chainring_model::coordinator::{
     Ballot, Coordinator, Key, MsgOf, Proposal, Row, StateOf, Timer, View,
 };
@@ -48,14 +50,14 @@ pub fn map<V: View, S: Store<Key, Row<V>>, M: Mechanisms>(
 }
 
 /// Checks a call of a chain's coordinator, or what a call of a replica does to its lease.
-pub fn map_chain<S: Store<chain::Key, chain::Row>, M: Mechanisms>(
-    call: &Call<'_, ChainActor<S, M>>,
+pub(crate) fn map_chain_call<S: Store<chain::Key, chain::Row>, M: Mechanisms>(
+    call: &Call<'_, chain::Actor<S, M>>,
     steps: &mut Steps,
 ) -> Verdict {
-    let ChainActor::Coordinator(coordinator) = call.actor else { return lease::map(call, steps) };
-    let embedding: Embedding<ChainActor<S, M>, chain::View, Nested<S>> = Embedding {
-        state: |it| if let ChainState::Coordinator(it) = it { Some(it) } else { None },
-        msg: |it| if let chain::Msg::Views(it) = it { Some(it) } else { None },
+    let chain::Actor::Coordinator(coordinator) = call.actor else { return lease::map(call, steps) };
+    let embedding: Embedding<chain::Actor<S, M>, chain::View, Nested<S>> = Embedding {
+        state: |it| if let chain::ActorState::Coordinator(it) = it { Some(it) } else { None },
+        msg: |it| if let chain::Message::Views(it) = it { Some(it) } else { None },
         timer: |it| if let chain::Timer::Views(it) = it { Some(it) } else { None },
         store: |it| Nested(it.clone()),
     };

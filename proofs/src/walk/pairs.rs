@@ -44,7 +44,8 @@ fn of_chain(setup: &chain::Setup) -> Vec<Topic> {
     let signs = [
         (Feature::Deadlines, "Deadline"),
         (Feature::Retention, "Resumed"),
-        (Feature::Probes, "Unsure"),
+        (Feature::Probes, "CommitQuery"),
+        (Feature::ReadAhead, "ReadAhead"),
         (Feature::Backoff, "Resend"),
     ];
     let mut topics = features(Feature::OF_CHAIN, &setup.switched_off(), &signs);

@@ -1,6 +1,7 @@
 //! What a node knows about long work: the progress of its own loop, and which replicas are busy.
 
 use crate::mutex::lock;
+use crate::node::rivals::SharedTurns;
 use chainring_model::busy::{Heard, INTERVAL, Policy};
 use chainring_model::extension::Extension;
 use chainring_model::fatal::Named;
@@ -31,6 +32,8 @@ pub(crate) struct Activity {
     pub lacks_room: AtomicBool,
     /// When such keys were last dropped.
     pub refused_keys: Mutex<Option<std::time::Instant>>,
+    /// The keys of a ring that distant gateways are writing.
+    pub rivals: SharedTurns,
     turns: AtomicU64,
     heard: Mutex<Heard>,
     named: Mutex<Named>,
@@ -55,6 +58,7 @@ impl Activity {
             holds_writes: AtomicBool::new(false),
             lacks_room: AtomicBool::new(false),
             refused_keys: Mutex::default(),
+            rivals: SharedTurns::default(),
             turns: AtomicU64::new(0),
             heard,
             named,

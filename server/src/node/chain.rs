@@ -11,14 +11,13 @@ use crate::node::protocol::{ActorConfig, ClientEvent, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
 use crate::node::session::client::LANES;
 use chainring_model::busy;
-use chainring_model::chain::encoding::{Message, route};
-use chainring_model::chain::msg::{Fetch, Invoke, Opened, Return};
+use chainring_model::chain::msg::{Invoke, Opened, Return};
 use chainring_model::chain::{
-    ChainActor, ChainState, Gateway, GatewayState, Key, Msg, Nested, Reads, Replica, ReplicaState,
-    Row, Timer, View,
+    Actor, ActorState, Gateway, Key, Message, Nested, Reads, Replica, Row, Timer, View, gateway,
+    replica,
 };
 use chainring_model::coordinator::{self, Coordinator, Zones};
-use chainring_model::encoding::{Route, print_decoded};
+use chainring_model::encoding::print_decoded;
 use chainring_model::kv::{self, Op, OpId};
 use chainring_model::session::Sessions;
 use chainring_model::shipped::ChainActors;
@@ -40,10 +39,10 @@ impl Protocol for ChainProtocol {
 
     type Key = Key;
     type Row = Row;
-    type Msg = Msg;
+    type Msg = Message;
     type Timer = Timer;
-    type State = ChainState<StoreOf<Self>>;
-    type Actor = ChainActor<StoreOf<Self>, Has>;
+    type State = ActorState<StoreOf<Self>>;
+    type Actor = Actor<StoreOf<Self>, Has>;
     type View = View;
     /// Uninhabited: a chain lists keys by executing ordinary commands, so it never sends a page of
     /// a key listing.
@@ -65,26 +64,26 @@ impl Protocol for ChainProtocol {
                     replica =
                         replica.window_bytes(memory.window_bytes()).changes_bytes(CHANGES_BYTES);
                 }
-                ChainActor::Replica(
+                Actor::Replica(
                     client.into_iter().fold(replica, |it, (_, client)| it.telling(client)),
                 )
             }
             Role::Coordinator => {
                 let (followers, usual) = (followers(cluster, chain), cluster.usual_copies(chain));
                 let coordinator = actors.coordinator(followers, Some(node.replica()), usual);
-                ChainActor::Coordinator(coordinator.reconfigurable())
+                Actor::Coordinator(coordinator.reconfigurable())
             }
             Role::Gateway => {
                 let nearest = (chain == node.chain).then(|| node.replica());
                 let client = of.client.unwrap_or(of.id);
                 let gateway = actors.gateway(client, nearest, cluster.starting_view(chain));
-                ChainActor::Gateway(gateway.persistent_from(LANES))
+                Actor::Gateway(gateway.persistent_from(LANES))
             }
         }
     }
 
     fn stopped() -> Self::State {
-        ChainState::Stopped
+        ActorState::Stopped
     }
 
     fn first_view(cluster: &Cluster, chain: u32) -> View {
@@ -128,7 +127,7 @@ impl Protocol for ChainProtocol {
         /// The whole state is hashed once in this many steps.
         const FULL_DIGEST_INTERVAL: u64 = 256;
         match state {
-            ChainState::Replica(ReplicaState {
+            ActorState::Replica(replica::State {
                 store,
                 view,
                 committed,
@@ -143,80 +142,65 @@ impl Protocol for ChainProtocol {
                 resent,
                 unheard,
                 lease,
+                level,
+                ..
             }) if !step.is_multiple_of(FULL_DIGEST_INTERVAL) => {
                 let window = (window.iter().next().map(|(index, _)| index), window.last());
                 let transfer = (retained, held, transfer);
-                let resent = (resent, unheard);
+                let resent = (resent, unheard, level);
                 let committed = (committed, progress, doubt);
                 digest_of(&(store, view, committed, keys, window, transfer, early, resent, lease))
             }
-            ChainState::Gateway(GatewayState { store, incarnation, view, lanes })
+            ActorState::Gateway(gateway::State { store, incarnation, view, lanes, .. })
                 if !step.is_multiple_of(FULL_DIGEST_INTERVAL) =>
             {
                 digest_of(&(store, incarnation, view, lanes.len()))
             }
-            state @ (ChainState::Stopped
-            | ChainState::Replica(_)
-            | ChainState::Gateway(_)
-            | ChainState::Coordinator(_)
-            | ChainState::Script(_)) => digest_of(state),
+            _ => digest_of(state),
         }
     }
 
-    fn invoke(id: OpId, key: kv::Key, op: Op, reads: Reads) -> Msg {
-        Msg::Invoke(Invoke { id, key, op, reads })
+    fn invoke(id: OpId, key: kv::Key, op: Op, reads: Reads) -> Message {
+        Message::Invoke(Invoke { id, key, op, reads })
     }
 
-    fn invoked<'a>(state: &'a Self::State, msg: &Msg) -> Option<(&'a dyn Sessions, Vec<OpId>)> {
-        let ChainState::Gateway(gateway) = state else { return None };
-        let Msg::Invoke(Invoke { id, .. }) = msg else { return None };
+    fn invoked<'a>(state: &'a Self::State, msg: &Message) -> Option<(&'a dyn Sessions, Vec<OpId>)> {
+        let ActorState::Gateway(gateway) = state else { return None };
+        let Message::Invoke(Invoke { id, .. }) = msg else { return None };
         Some((gateway, vec![*id]))
     }
 
-    fn of_views(msg: coordinator::MsgOf<View>) -> Msg {
-        Msg::Views(msg)
+    fn of_views(msg: coordinator::MsgOf<View>) -> Message {
+        Message::Views(msg)
     }
 
-    fn print(sent: Envelope<&Msg>, is_to_client: bool, state: &Self::State) -> Option<String> {
-        let route = match state {
-            _ if is_to_client => Route::ToClient,
-            ChainState::Replica(replica) => route(sent.src, sent.dst, &replica.view),
-            _ => Route::ToPeer,
-        };
-        let decoded = Message::decode(sent.msg.clone(), route);
-        match decoded {
-            Message::ReadBatch(_)
-            | Message::WriteBatch(_)
-            | Message::Synced { .. }
-            | Message::CommitNotice { .. }
-            | Message::CommitQuery { .. }
-            | Message::Committed { .. }
-            | Message::DataDiverged { .. } => Some(print_decoded(&decoded)),
+    fn print(sent: Envelope<&Message>, _: bool, state: &Self::State) -> Option<String> {
+        match (sent.msg, state) {
+            (Message::Request(request), _) => {
+                let name = if request.op.batch()?.is_read { "ReadBatch" } else { "WriteBatch" };
+                Some(format!("{name}({})", print_decoded(request)))
+            }
+            (Message::Durable(_), ActorState::Replica(replica)) => {
+                Some(print_decoded(&sent.msg.clone().heard_by(sent.dst, &replica.view)))
+            }
             _ => None,
         }
     }
 
-    fn may_be_proxied(msg: &Msg) -> bool {
-        matches!(
-            msg,
-            Msg::Views(coordinator::Msg::Ask(_)) | Msg::Fetch(Fetch { after: Some(_), .. })
-        )
+    fn may_be_proxied(msg: &Message) -> bool {
+        matches!(msg, Message::Views(coordinator::Msg::Ask(_)))
     }
 
     fn may_be_postponed(timer: Timer) -> bool {
         busy::may_postpone_in_chain(timer)
     }
 
-    fn client_event(msg: Msg) -> Option<ClientEvent<Self::Page>> {
+    fn client_event(msg: Message) -> Option<ClientEvent<Self::Page>> {
         Some(match msg {
-            Msg::Opened(Opened { incarnation }) => ClientEvent::Opened(incarnation),
-            Msg::Return(Return { id, outcome }) => ClientEvent::Returned(id, outcome),
-            msg => match Message::decode(msg, Route::ToClient) {
-                Message::CommitNotice { index, entry, .. } => {
-                    ClientEvent::Committed(index, entry.op)
-                }
-                _ => return None,
-            },
+            Message::Opened(Opened { incarnation }) => ClientEvent::Opened(incarnation),
+            Message::Return(Return { id, outcome }) => ClientEvent::Returned(id, outcome),
+            Message::CommitNotice(it) => ClientEvent::Committed(it.index, it.entry.op),
+            _ => return None,
         })
     }
 }

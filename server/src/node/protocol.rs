@@ -117,7 +117,7 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     }
 
     /// Returns whether a node may send a message on an actor's behalf. Such requests change no
-    /// state: they ask a standby coordinator for its view, or a tail for a page ahead.
+    /// state: they ask a standby coordinator for its view.
     fn may_be_proxied(msg: &Self::Msg) -> bool;
 
     /// Returns whether busy messages may postpone a timer.

@@ -4,7 +4,6 @@
 //! also times the clock questions that it sends each second. They also bound QUIC's estimate,
 //! which stays high for a while after a peer has paused.
 
-use super::level::NodeLevel;
 use crate::mutex::lock;
 use chainring_model::shaping::{Link, Network};
 use chainring_runtime::transport::Transport;
@@ -33,7 +32,6 @@ const MEMORY: Duration = Duration::from_secs(10);
 /// A node's measurements of its links.
 pub(crate) struct RoundTrips {
     transport: Arc<OnceLock<Transport>>,
-    level: Arc<NodeLevel>,
     samples: Mutex<HashMap<SocketAddr, Samples>>,
     /// The longest recent round trip in `samples`, in microseconds.
     farthest: AtomicU64,
@@ -71,10 +69,10 @@ impl Samples {
 }
 
 impl RoundTrips {
-    pub fn new(transport: &Arc<OnceLock<Transport>>, level: &Arc<NodeLevel>) -> Arc<Self> {
-        let (transport, level) = (Arc::clone(transport), Arc::clone(level));
+    pub fn new(transport: &Arc<OnceLock<Transport>>) -> Arc<Self> {
+        let transport = Arc::clone(transport);
         let (samples, farthest) = Default::default();
-        Arc::new(RoundTrips { transport, level, samples, farthest })
+        Arc::new(RoundTrips { transport, samples, farthest })
     }
 
     /// Records how long an actor's node took to answer.
@@ -115,10 +113,6 @@ impl Network for RoundTrips {
     #[inline]
     fn farthest(&self) -> Duration {
         Duration::from_micros(self.farthest.load(Relaxed))
-    }
-
-    fn reads_ahead(&self) -> bool {
-        self.level.in_use().reads_pages_ahead()
     }
 }
 

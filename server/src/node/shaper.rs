@@ -6,7 +6,8 @@ mod writes;
 use super::activity::Activity;
 use super::protocol::Traffic;
 use super::round_trips::RoundTrips;
-use chainring_model::shaping::Shaping;
+use chainring_model::internal::Shaper as _;
+use chainring_model::shaping::Incoming;
 use chainring_runtime::driver::{RequestId, Shaper};
 use chainring_runtime::journal;
 use prefetch::Prefetch;
@@ -67,7 +68,7 @@ pub(crate) struct NodeShaper<P: Traffic> {
     heartbeats: Heartbeats,
     activity: Arc<Activity>,
     round_trips: Arc<RoundTrips>,
-    shaping: P::Shaping,
+    shaping: P::Shaper<Incoming<P::Msg>>,
     writes: Writes<Envelope<Box<P::Msg>>>,
     reads: Prefetch<P>,
     /// When the loop last asked for held messages.
@@ -85,7 +86,7 @@ impl<P: Traffic> NodeShaper<P> {
             heartbeats: heartbeats.clone(),
             activity: Arc::clone(activity),
             round_trips: Arc::clone(round_trips),
-            shaping: P::Shaping::default(),
+            shaping: P::shaper(&activity.rivals),
             writes: Writes::new(journal.clone()),
             reads: Prefetch::new(Arc::clone(activity)),
             polled: Duration::ZERO,
@@ -113,13 +114,12 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
             *crate::mutex::lock(&self.activity.refused_keys) = Some(std::time::Instant::now());
             return None;
         }
-        let Envelope { src, dst, .. } = sent;
-        let msg = self.shaping.hold(state, sent, &*self.round_trips, now)?;
-        match P::replica_store(state).and_then(|_| P::write(src, dst, &msg)) {
+        let sent = self.shaping.hold(state, sent, &*self.round_trips, now)?;
+        match P::replica_store(state).and_then(|_| P::write(&sent.msg)) {
             Some(write) if self.writes.must_wait() => {
-                self.writes.hold(Envelope { src, dst, msg }, write).map(|sent| sent.msg)
+                self.writes.hold(sent, write).map(|sent| sent.msg)
             }
-            _ => Some(msg),
+            _ => Some(sent.msg),
         }
     }
 

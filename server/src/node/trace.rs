@@ -12,7 +12,7 @@ use crate::config::{self, Cluster};
 use crate::node::chain::ChainProtocol;
 use crate::node::protocol::{Has, Trace};
 use crate::node::ring::RingProtocol;
-use chainring_model::chain::{self, ChainActor};
+use chainring_model::chain;
 use chainring_model::ring;
 use chainring_runtime::store::LmdbStore;
 use chainring_runtime::trace;
@@ -20,12 +20,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub use chainring_runtime::trace::{ReplayError, Replayed, Watcher};
+pub use compat::{ChainNode, RingNode, watch};
 #[doc(hidden)]
 pub use compat::{GroupingNode, watch_groups};
-pub use compat::{RingNode, watch};
 
 /// An actor of a chain, as it runs on nodes.
-pub type ChainNode = ChainActor<LmdbStore<chain::Key, chain::Row>, Has>;
+pub type ChainRole = chain::Actor<LmdbStore<chain::Key, chain::Row>, Has>;
 
 /// An actor of a ring, as it runs on nodes.
 pub type RingRole = ring::Actor<LmdbStore<ring::Key, ring::Row>, Has>;
@@ -52,7 +52,7 @@ pub fn replay(paths: &[PathBuf]) -> Result<Replayed, ReplayError> {
 /// See [`replay`].
 pub fn watch_roles<W>(paths: &[PathBuf], watcher: &mut W) -> Result<Replayed, ReplayError>
 where
-    W: Watcher<ChainNode> + Watcher<RingRole>,
+    W: Watcher<ChainRole> + Watcher<RingRole>,
 {
     match protocol(paths)? {
         config::Protocol::Chain => watch_chain(paths, watcher),
@@ -65,7 +65,7 @@ where
 #[inline(never)]
 fn watch_chain(
     paths: &[PathBuf],
-    watcher: &mut dyn Watcher<ChainNode>,
+    watcher: &mut dyn Watcher<ChainRole>,
 ) -> Result<Replayed, ReplayError> {
     trace::replay::<Trace<ChainProtocol>>(paths, Some(watcher))
 }
@@ -175,8 +175,11 @@ mod tests {
             let sent = Envelope { src: 0.into(), dst: 1.into(), msg };
             Trace::<P>::print(sent, is_to_client, &P::stopped())
         }
-        let query = chain::encoding::Message::CommitQuery { epoch: 3 }.encode();
-        assert_eq!(print::<ChainProtocol>(&query, false).unwrap(), "CommitQuery { epoch: 3 }");
+        let id = OpId { gateway: 0.into(), incarnation: 1, lane: 0, seq: 1 };
+        let op = Op::of_batch(chainring_model::kv::Batch::reading(Vec::new()));
+        let read = chain::msg::Request { id, key: "".into(), op, reads: Reads::Any };
+        let printed = print::<ChainProtocol>(&chain::Message::Request(read), false).unwrap();
+        assert!(printed.starts_with("ReadBatch("), "{printed}");
     }
 
     #[test]

@@ -5,9 +5,9 @@ use crate::cli::common::claims::{Claims, Evidence};
 use crate::lab::draw;
 use crate::lab::story;
 use chainring::config::Protocol;
-use chainring::node::trace::{self, ChainNode, RingRole, Watcher};
+use chainring::node::trace::{self, ChainRole, RingRole, Watcher};
 use chainring_model::Mechanism;
-use chainring_model::chain::{Msg, Timer};
+use chainring_model::chain::{Message, Timer};
 use chainring_model::coordinator;
 use chainring_proofs::chain::moment::{Future, Moment};
 use chainring_proofs::checker::run::{Options, Watcher as Progress, grouped};
@@ -54,7 +54,7 @@ pub struct FromArgs {
 }
 
 /// The state of an actor in a real node.
-type State = <ChainNode as Actor>::State;
+type State = <ChainRole as Actor>::State;
 
 /// The state of a traced run, replayed up to some moment.
 struct Seen {
@@ -66,11 +66,11 @@ struct Seen {
     /// The timers that are set: since when, and for how long.
     timers: HashMap<(Id, Timer), (Duration, Range<Duration>)>,
     /// The messages in flight: how often each was sent, minus how often it was received.
-    under_way: HashMap<(Id, Id, Msg), i64>,
+    under_way: HashMap<(Id, Id, Message), i64>,
 }
 
-impl Watcher<ChainNode> for Seen {
-    fn sees(&mut self, step: &Step<'_, ChainNode>, _: &State) {
+impl Watcher<ChainRole> for Seen {
+    fn sees(&mut self, step: &Step<'_, ChainRole>, _: &State) {
         let Step { id, now, .. } = *step;
         if self.until.is_some_and(|until| now > until) {
             return;
@@ -87,7 +87,14 @@ impl Watcher<ChainNode> for Seen {
         for command in step.out {
             match command {
                 // Messages to clients reach no actor.
-                Command::Send(_, Msg::Opened(_) | Msg::Return(_) | Msg::Scanned(_)) => {}
+                Command::Send(_, Message::Opened(_) | Message::Return(_) | Message::Scanned(_)) => {
+                }
+                // A model of a snapshot reads no pages ahead.
+                Command::Send(_, Message::ReadAhead(_)) => {}
+                // It arrives as the message whose bytes it has.
+                Command::Send(dst, Message::Committed(it)) if *dst != id => {
+                    *self.under_way.entry((id, *dst, Message::Durable(*it))).or_default() += 1;
+                }
                 Command::Send(dst, msg) => {
                     *self.under_way.entry((id, *dst, msg.clone())).or_default() += 1;
                 }
@@ -179,7 +186,7 @@ impl Seen {
         let down: BTreeSet<_> = overdue.collect();
         let mut moment = Moment::default();
         for (id, state) in &self.states {
-            moment.believes(*id, state, !down.contains(id))?;
+            moment.add_actor(*id, state.clone(), !down.contains(id))?;
         }
         let running = self.timers.into_iter().filter(|((id, _), _)| !down.contains(id));
         let mut timers: Vec<_> = running.collect();
@@ -189,7 +196,7 @@ impl Seen {
         }
         for ((src, dst, msg), count) in self.under_way {
             if count > 0 {
-                moment.send(src, dst, msg);
+                moment.add_message(src, dst, msg);
             }
         }
         Ok(moment)

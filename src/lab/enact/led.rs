@@ -96,10 +96,8 @@ impl Lead for Led {
                 None => format!("{}: {what}", name(offer.id)),
             }
         };
-        // Pictures name these two messages by their meaning, and the runtime by their wire
-        // variants.
-        let released = asked.replace(": CommitQuery ", ": Unsure ");
-        let wanted = without_starts(&released.replace(": Committed ", ": Durable "));
+        // `Committed` arrives as the message whose bytes it has.
+        let wanted = without_starts(&asked.replace(": Committed ", ": Durable "));
         let is_wanted = |offer: &Offer| match wanted.strip_suffix('…') {
             Some(start) => without_starts(&line(offer)).starts_with(start),
             None => without_starts(&line(offer)) == wanted,

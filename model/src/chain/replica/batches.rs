@@ -19,9 +19,9 @@
 
 use super::overlay::{Committed, Overlaid};
 use super::reads::Responder;
-use super::{Replica, ReplicaState, mutants};
+use super::{Replica, State, mutants};
 use crate::chain::msg::{Reply, Request};
-use crate::chain::{ChainActor, Key, Msg, Reads, Row};
+use crate::chain::{Actor, Key, Message, Reads, Row};
 use crate::kv::{Effects, Op, Outcome, Value};
 use crate::machine::Rows;
 use crate::mechanism::{Keeps, Mechanisms, Rule};
@@ -39,7 +39,7 @@ const ROW_BYTES: usize = 64;
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Returns the operation that the head logs: a single-key operation unchanged, or a batch's
     /// effects. Returns `None` if a batch cannot be executed yet.
-    pub(super) fn execute(&self, state: &ReplicaState<S>, op: Op) -> Option<Op> {
+    pub(super) fn execute(&self, state: &State<S>, op: Op) -> Option<Op> {
         let Some(batch) = op.batch() else { return Some(op) };
         let window = &state.window;
         if window.iter().any(|(_, entry)| entry.op.is_plain())
@@ -67,9 +67,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_read_batch(
         &self,
         id: Id,
-        state: &ReplicaState<S>,
+        state: &State<S>,
         request: &Request,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if self.redirects_read(id, state, request, out) {
             return;
@@ -94,14 +94,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let replies: Vec<_> = batch.runs.iter().map(answer).collect();
         if replies.iter().flatten().any(|reply| !reply.is_empty()) || !replies.contains(&None) {
             let (id, outcome) = (request.id, Outcome::of_runs(replies));
-            out.send(id.gateway, Msg::Reply(Reply { id, outcome }));
+            out.send(id.gateway, Message::Reply(Reply { id, outcome }));
         } else if let Responder::Tail(tail) = if_dirty {
-            out.send(tail, Msg::Request(request.clone()));
+            out.send(tail, Message::Request(request.clone()));
         }
     }
 }
 
-impl<S: Store<Key, Row>> ReplicaState<S> {
+impl<S: Store<Key, Row>> State<S> {
     /// Applies the effects of the log entry at `index`, without reading any rows.
     pub(super) fn apply_effects(&mut self, index: u64, effects: &Effects) -> Outcome {
         for (key, value) in &effects.writes {

@@ -1,19 +1,19 @@
-//! Requests that no node sends any more: listings by [`Scan`](Msg::Scan), and writes of one key.
+//! Requests that no node sends any more: listings by [`Scan`](Message::Scan), and writes of one key.
 //!
 //! Nodes send batches. Programs that embed the actors and many models still send these, and the
 //! log of an earlier release may hold such writes.
 
 use super::reads::Responder;
-use super::{Replica, ReplicaState, mutants};
+use super::{Replica, State, mutants};
 use crate::chain::msg::{ScanFor, Scanned};
-use crate::chain::{ChainActor, Entry, Key, Msg, Row};
+use crate::chain::{Actor, Entry, Key, Message, Row};
 use crate::kv::Outcome;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::ops::Bound;
 
-/// Maximum number of keys in one [`Msg::Scanned`].
+/// Maximum number of keys in one [`Message::Scanned`].
 pub const SCAN_KEYS: u32 = 1024;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
@@ -24,9 +24,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_scan(
         &self,
         id: Id,
-        state: &ReplicaState<S>,
+        state: &State<S>,
         ScanFor { client, ticket, after, limit }: ScanFor,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let [_, (first, end), _] = Key::copied();
         let from = after.clone().map(Key::Data);
@@ -44,17 +44,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         match self.responder(id, state, is_dirty) {
             Responder::Here => {
                 let total = state.keys;
-                out.send(client, Msg::Scanned(Scanned { ticket, keys, total }));
+                out.send(client, Message::Scanned(Scanned { ticket, keys, total }));
             }
             Responder::Tail(tail) => {
-                out.send(tail, Msg::ScanFor(ScanFor { client, ticket, after, limit }))
+                out.send(tail, Message::ScanFor(ScanFor { client, ticket, after, limit }))
             }
             Responder::Unavailable => {} // the client retries
         }
     }
 }
 
-impl<S: Store<Key, Row>> ReplicaState<S> {
+impl<S: Store<Key, Row>> State<S> {
     pub(super) fn apply_operation(&mut self, index: u64, entry: &Entry) -> Outcome {
         let before = self.value(&entry.key);
         let (after, outcome) = entry.op.apply(before.as_ref());

@@ -17,25 +17,27 @@
 //! - **It merges by index.** A copied row may be newer than `committed`, and a change may be older
 //!   than a row that has already arrived: the row with the higher index wins. A deletion leaves a
 //!   *tombstone* until the next page arrives: the tail may have read that page before the delete.
-//!   It reads all later pages afterwards.
+//!   The learner asks for all later pages afterwards.
+//! - **It refuses a stale page**, which the tail read before the learner's commit index. A page that
+//!   was read ahead may be older than a tombstone that is gone, and would bring the key back. For
+//!   any other page, the changes of all later entries are still to come.
 //! - **It accepts no changes while it has uncommitted entries.** After a crash, entries that it had
 //!   committed as the last replica may be uncommitted again. Changes include the effects of later
 //!   entries, so a logged entry would be applied twice. Instead, the learner asks the head which
 //!   entries are committed.
 //! - **It knows when its rows are consistent.** Until it reaches the commit index at which the tail
 //!   read the newest rows, it may hold half of a batch. It saves that index, and is not
-//!   [whole](ReplicaState::is_whole) until it reaches it.
+//!   [whole](State::is_whole) until it reaches it.
 //! - **It answers no reads** and has no lease until a view appends it to the chain.
 //!
 //! The learner requests both pages and changes, with one request of each kind in flight, and
-//! retries on a timer. So neither side is flooded, and any message may be lost. On a long link
-//! the tail's node also reads pages ahead, which needs one more rule: see `shaping/early.rs`.
+//! retries on a timer. So neither side is flooded, and any message may be lost.
 
-use super::{Replica, ReplicaState, RetainedLog, TRIM_ROWS, Transfer, mutants, weight};
+use super::{Replica, RetainedLog, State, TRIM_ROWS, Transfer, mutants, weight};
 use crate::chain::encoding::{self, Change};
 use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::term::Progress;
-use crate::chain::{ChainActor, Key, Msg, Row, Timer, Window};
+use crate::chain::{Actor, Key, Message, Row, Timer, Window};
 use crate::kv::is_storable;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::store::Store;
@@ -64,8 +66,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn recover_transfer(
         &self,
         id: Id,
-        state: &mut ReplicaState<S>,
-        out: &mut Out<ChainActor<S, M>>,
+        state: &mut State<S>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         mutants::before_resuming(self, state);
         if state.learns(id).is_some() {
@@ -79,8 +81,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         &self,
         id: Id,
         since: u64,
-        state: &mut ReplicaState<S>,
-        out: &mut Out<ChainActor<S, M>>,
+        state: &mut State<S>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if state.learns(id).is_some() {
             out.save(state.store.clone());
@@ -105,7 +107,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Returns whether this replica can catch up without a full copy. It must have no unfinished
     /// copy, which would lack some keys, and must know the id of its last committed operation, so
     /// that the tail can verify its history.
-    fn has_prefix(&self, state: &ReplicaState<S>) -> bool {
+    fn has_prefix(&self, state: &State<S>) -> bool {
         let is_whole = match &state.transfer {
             None | Some(Transfer::HandedOver) => true,
             Some(Transfer::Learning { place, .. }) => {
@@ -117,7 +119,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Starts a full copy, whose first step is to delete the old data.
-    fn begin_full_copy(&self, since: u64, state: &mut ReplicaState<S>) {
+    fn begin_full_copy(&self, since: u64, state: &mut State<S>) {
         let mut place = Cursor::After(None);
         if self.keeps(Mechanism::LearnerEmptied) {
             place = Cursor::Emptying;
@@ -132,8 +134,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_learn(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
-        out: &mut Out<ChainActor<S, M>>,
+        state: &mut Cow<'_, State<S>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         match state.learns(id) {
             Some((_, Cursor::Emptying)) => self.learn(id, state.to_mut(), out),
@@ -148,10 +150,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_resumed(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         src: Id,
         Resumed { since, goes_on }: Resumed,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some((this, Cursor::Resuming)) = state.learns(id) else { return };
         if since != this || state.view.tail() != Some(src) {
@@ -168,7 +170,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Deletes one page of old rows. When none are left, asks the tail for data.
-    fn learn(&self, id: Id, state: &mut ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
+    fn learn(&self, id: Id, state: &mut State<S>, out: &mut Out<Actor<S, M>>) {
         let Some((since, place)) = state.learns(id) else { return };
         let mut place = place.clone();
         if place == Cursor::Emptying {
@@ -184,27 +186,21 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Sends the tail the requests for the current stage of the transfer, and sets the retry timer.
-    fn ask(
-        &self,
-        state: &ReplicaState<S>,
-        since: u64,
-        place: &Cursor,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
+    fn ask(&self, state: &State<S>, since: u64, place: &Cursor, out: &mut Out<Actor<S, M>>) {
         let Some(tail) = state.view.tail() else { return };
         if let Cursor::After(after) = place {
-            out.send(tail, Msg::Fetch(Fetch { since, after: after.clone() }));
+            out.send(tail, Message::Fetch(Fetch { since, after: after.clone() }));
         }
         if *place == Cursor::Resuming {
             let upto = state.committed;
             if let Some(last) = state.operation_at(upto) {
-                out.send(tail, Msg::Resume(Resume { since, upto, last }));
+                out.send(tail, Message::Resume(Resume { since, upto, last }));
             }
         } else if *place != Cursor::After(None) {
             let learned = self.keeps(Mechanism::JoinsByLearning);
             let upto = if learned { state.committed } else { u64::MAX };
             let done = *place == Cursor::Done;
-            out.send(tail, Msg::Caught(Caught { since, upto, done }));
+            out.send(tail, Message::Caught(Caught { since, upto, done }));
         }
         out.set_timer(Timer::Learn, self.timeouts.resend.clone());
     }
@@ -213,10 +209,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_rows(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         src: Id,
         Rows { since, after, rows, last, committed }: Rows,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some((this, place)) = state.learns(id) else { return };
         let once = *place == Cursor::After(after.clone())
@@ -226,6 +222,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             || !once
             || *place == Cursor::Emptying
         {
+            return;
+        }
+        if self.reads_ahead && committed < state.committed && self.keeps(Rule::PagesFresh) {
             return;
         }
         let state = state.to_mut();
@@ -252,10 +251,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_changes(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         src: Id,
         Changes { since, from, changes }: Changes,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Some((this, place)) = state.learns(id) else { return };
         let next = state.committed + 1;
@@ -296,11 +295,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         state.has_committed(last.max(state.committed));
         state.save_committed(out);
         let upto = state.committed;
-        out.send(src, Msg::Caught(Caught { since: this, upto, done }));
+        out.send(src, Message::Caught(Caught { since: this, upto, done }));
     }
 
     /// Advances the commit index to `index`, and retains that entry's log row if the tail sent it.
-    fn retain_change(&self, state: &mut ReplicaState<S>, index: u64, own: Option<Row>) {
+    fn retain_change(&self, state: &mut State<S>, index: u64, own: Option<Row>) {
         match own.filter(|row| row.touched().is_some()) {
             Some(row) => {
                 state.retain(index, weight(row.keys()), self.retain_bytes);
@@ -313,7 +312,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Stores a data or deduplication row, or applies a tombstone, unless the local row is newer.
     /// The tombstone itself is stored only if `keeps_tombstones` is set.
-    fn merge(&self, state: &mut ReplicaState<S>, key: Key, row: Row, keeps_tombstones: bool) {
+    fn merge(&self, state: &mut State<S>, key: Key, row: Row, keeps_tombstones: bool) {
         match (key, row) {
             (Key::Data(key), Row::Data { index, value }) => {
                 if !is_storable(&key, Some(&value)) {
@@ -363,7 +362,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Returns whether this is a learner that has finished its copy, and so accepts updates.
-    pub(super) fn takes_updates(&self, id: Id, state: &ReplicaState<S>) -> bool {
+    pub(super) fn takes_updates(&self, id: Id, state: &State<S>) -> bool {
         let learns = state.learns(id);
         learns.is_some_and(|(_, place)| {
             *place == Cursor::Done || !self.keeps(Mechanism::RowsNotOperations)
@@ -371,7 +370,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 }
 
-impl<S: Store<Key, Row>> ReplicaState<S> {
+impl<S: Store<Key, Row>> State<S> {
     /// Returns the transfer's epoch and cursor, if this replica is the active learner of its view.
     pub fn learns(&self, id: Id) -> Option<(u64, &Cursor)> {
         match &self.transfer {

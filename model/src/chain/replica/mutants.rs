@@ -5,11 +5,10 @@
 //! code, and their callers check whether the mechanism is disabled.
 
 use super::overlay::{Committed, Overlaid};
-use super::{Cursor, Replica, ReplicaState, RetainedLog, Transfer};
-use crate::chain::encoding::Message;
+use super::{Cursor, Replica, RetainedLog, State, Transfer};
 use crate::chain::msg::{Ack, Reply, Scanned, Update};
 use crate::chain::term::Progress;
-use crate::chain::{ChainActor, Entry, Key, Msg, Row, Term, Window};
+use crate::chain::{Actor, Entry, Key, Message, Row, Term, Window};
 use crate::kv::{self, Batch, Op, Value};
 use crate::machine::{Order, Range, Rows};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
@@ -22,7 +21,7 @@ use std::cell::RefCell;
 /// acknowledged.
 pub(super) fn after_start<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
-    state: &mut ReplicaState<S>,
+    state: &mut State<S>,
 ) {
     if !replica.keeps(Mechanism::DoubtOnStart) {
         state.doubt = 0;
@@ -33,7 +32,7 @@ pub(super) fn after_start<S: Store<Key, Row>, M: Mechanisms>(
 /// been acknowledged.
 pub(super) fn after_install<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
-    state: &mut ReplicaState<S>,
+    state: &mut State<S>,
 ) {
     if !replica.keeps(Mechanism::DoubtOnInstall) {
         state.doubt = 0;
@@ -44,8 +43,8 @@ pub(super) fn after_install<S: Store<Key, Row>, M: Mechanisms>(
 /// that asked for it.
 pub(super) fn after_grant<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
-    state: &ReplicaState<S>,
-    out: &mut Out<ChainActor<S, M>>,
+    state: &State<S>,
+    out: &mut Out<Actor<S, M>>,
 ) {
     if !replica.keeps(Mechanism::LeaseFromSending)
         && let Some(held) = &state.lease.held
@@ -55,7 +54,7 @@ pub(super) fn after_grant<S: Store<Key, Row>, M: Mechanisms>(
 }
 
 /// Injects a bug: the replica enters a new term, but keeps the old term's log and sync progress.
-pub(super) fn note_term_only<S>(state: &mut ReplicaState<S>, term: Term) {
+pub(super) fn note_term_only<S>(state: &mut State<S>, term: Term) {
     state.progress.term = term;
 }
 
@@ -63,7 +62,7 @@ pub(super) fn note_term_only<S>(state: &mut ReplicaState<S>, term: Term) {
 /// part of the new one.
 pub(super) fn after_entering<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
-    state: &mut ReplicaState<S>,
+    state: &mut State<S>,
     before: Progress,
 ) {
     if !replica.keeps(Mechanism::SaidAgain) {
@@ -79,30 +78,33 @@ pub(super) fn after_entering<S: Store<Key, Row>, M: Mechanisms>(
 pub(super) fn after_logging<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     id: Id,
-    state: &ReplicaState<S>,
+    state: &State<S>,
     index: u64,
     entry: &Entry,
-    out: &mut Out<ChainActor<S, M>>,
+    out: &mut Out<Actor<S, M>>,
 ) {
     if !replica.keeps(Mechanism::TailReplies) && replica.successor(id, state).is_some() {
         let (id, (_, outcome)) = (entry.id, state.peek(&entry.key, &entry.op));
-        out.send(id.gateway, Msg::Reply(Reply { id, outcome }));
+        out.send(id.gateway, Message::Reply(Reply { id, outcome }));
     }
     if !replica.keeps(Mechanism::ApplyThenAcknowledge)
         && let Some(predecessor) = replica.predecessor(id, state)
     {
-        out.send(predecessor, Msg::Ack(Ack { epoch: state.progress.term.epoch, index }));
+        out.send(predecessor, Message::Ack(Ack { epoch: state.progress.term.epoch, index }));
     }
     if !replica.keeps(Rule::RepliesWait)
         && let Some(effects) = entry.op.effects().filter(|effects| effects.writes.is_empty())
     {
-        out.send(entry.id.gateway, Msg::Reply(Reply { id: entry.id, outcome: effects.outcome() }));
+        out.send(
+            entry.id.gateway,
+            Message::Reply(Reply { id: entry.id, outcome: effects.outcome() }),
+        );
     }
     if !replica.keeps(Rule::ToldWhenCommitted)
         && let Some(listener) = replica.listener
     {
         let (term, entry) = (state.progress.term, entry.clone());
-        out.send(listener, Message::CommitNotice { term, index, entry }.encode());
+        out.send(listener, Message::CommitNotice(Update { term, index, entry }));
     }
 }
 
@@ -110,9 +112,9 @@ pub(super) fn after_logging<S: Store<Key, Row>, M: Mechanisms>(
 pub(super) fn after_passing_on<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     id: Id,
-    state: &mut ReplicaState<S>,
+    state: &mut State<S>,
     index: u64,
-    out: &mut Out<ChainActor<S, M>>,
+    out: &mut Out<Actor<S, M>>,
 ) {
     if !replica.keeps(Mechanism::DurableEverywhere) && replica.successor(id, state).is_none() {
         replica.commit_log(id, state, index, out);
@@ -123,7 +125,7 @@ pub(super) fn after_passing_on<S: Store<Key, Row>, M: Mechanisms>(
 /// learner forgets how far it has copied.
 pub(super) fn before_resuming<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
-    state: &mut ReplicaState<S>,
+    state: &mut State<S>,
 ) {
     match &mut state.transfer {
         Some(Transfer::HandedOver) if !replica.keeps(Mechanism::HandoverDurable) => {
@@ -139,7 +141,7 @@ pub(super) fn before_resuming<S: Store<Key, Row>, M: Mechanisms>(
 }
 
 /// Injects a bug: the learner skips the state transfer, and joins with whatever data it has.
-pub(super) fn skip_learning<S: Store<Key, Row>>(state: &mut ReplicaState<S>, since: u64) {
+pub(super) fn skip_learning<S: Store<Key, Row>>(state: &mut State<S>, since: u64) {
     (state.retained, state.held) = (state.committed + 1, RetainedLog::default());
     state.put_cursor(since, Cursor::Done);
 }
@@ -148,7 +150,7 @@ pub(super) fn skip_learning<S: Store<Key, Row>>(state: &mut ReplicaState<S>, sin
 /// rows for the same index.
 pub(super) fn before_retaining<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
-    state: &mut ReplicaState<S>,
+    state: &mut State<S>,
     index: u64,
 ) {
     if !replica.keeps(Mechanism::LogBeforeChanges) {
@@ -160,11 +162,11 @@ pub(super) fn before_retaining<S: Store<Key, Row>, M: Mechanisms>(
 /// learner has confirmed them.
 pub(super) fn send_and_trim<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
-    state: &mut Cow<'_, ReplicaState<S>>,
+    state: &mut Cow<'_, State<S>>,
     learner: Id,
     since: u64,
     from: u64,
-    out: &mut Out<ChainActor<S, M>>,
+    out: &mut Out<Actor<S, M>>,
 ) {
     let state = state.to_mut();
     replica.send_changes(state, learner, since, from, out);
@@ -174,15 +176,15 @@ pub(super) fn send_and_trim<S: Store<Key, Row>, M: Mechanisms>(
 
 /// Injects a bug: the tail sends its learner the logged operations instead of the resulting rows.
 pub(super) fn send_operations<S: Store<Key, Row>, M: Mechanisms>(
-    state: &ReplicaState<S>,
+    state: &State<S>,
     learner: Id,
     log: Vec<(Key, Row)>,
-    out: &mut Out<ChainActor<S, M>>,
+    out: &mut Out<Actor<S, M>>,
 ) {
     let term = state.progress.term;
     for row in log {
         if let (Key::Log(index), Row::Entry(entry)) = row {
-            out.send(learner, Msg::Update(Update { term, index, entry }));
+            out.send(learner, Message::Update(Update { term, index, entry }));
         }
     }
 }
@@ -192,17 +194,20 @@ pub(super) fn send_operations<S: Store<Key, Row>, M: Mechanisms>(
 pub(super) fn before_listing<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     id: Id,
-    state: &ReplicaState<S>,
+    state: &State<S>,
     client: Id,
     ticket: u64,
     keys: &[kv::Key],
-    out: &mut Out<ChainActor<S, M>>,
+    out: &mut Out<Actor<S, M>>,
 ) {
     if !replica.keeps(Rule::ListingWaitsInDoubt)
         && state.view.tail() == Some(id)
         && state.is_in_doubt()
     {
-        out.send(client, Msg::Scanned(Scanned { ticket, keys: keys.to_vec(), total: state.keys }));
+        out.send(
+            client,
+            Message::Scanned(Scanned { ticket, keys: keys.to_vec(), total: state.keys }),
+        );
     }
 }
 
@@ -210,7 +215,7 @@ pub(super) fn before_listing<S: Store<Key, Row>, M: Mechanisms>(
 /// earlier terms.
 pub(super) fn execute_without_overlay<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
-    state: &ReplicaState<S>,
+    state: &State<S>,
     batch: &Batch,
 ) -> Option<Op> {
     let mut window = Window::default();
@@ -225,10 +230,10 @@ pub(super) fn execute_without_overlay<S: Store<Key, Row>, M: Mechanisms>(
 /// Injects a bug: the replica saves a batch as committed after applying only its first write.
 pub(super) fn before_applying<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
-    state: &ReplicaState<S>,
+    state: &State<S>,
     index: u64,
     entry: &Entry,
-    out: &mut Out<ChainActor<S, M>>,
+    out: &mut Out<Actor<S, M>>,
 ) {
     if !replica.keeps(Rule::AppliedWhole)
         && let Some(mut half) = entry.op.effects().cloned()
@@ -246,7 +251,7 @@ pub(super) fn before_applying<S: Store<Key, Row>, M: Mechanisms>(
 /// commands read, or skips the absent keys of a scanned range.
 pub(super) fn after_reading<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
-    state: &ReplicaState<S>,
+    state: &State<S>,
     run: &Value,
     rows: &Committed<'_, S>,
 ) {
@@ -263,7 +268,7 @@ pub(super) fn after_reading<S: Store<Key, Row>, M: Mechanisms>(
 /// Returns the keys that the commands in `run` look up directly or find in range scans.
 fn keys_read<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
-    state: &ReplicaState<S>,
+    state: &State<S>,
     run: &Value,
 ) -> Vec<kv::Key> {
     struct Noted<'a>(&'a dyn Rows, RefCell<Vec<kv::Key>>);

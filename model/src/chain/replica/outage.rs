@@ -25,9 +25,9 @@
 //! of them has every committed entry in its data or log, and a new tail is in doubt.
 
 use super::updates::reset_silence;
-use super::{Cursor, Replica, ReplicaState};
+use super::{Cursor, Replica, State};
 use crate::chain::msg::{Ack, Caught};
-use crate::chain::{ChainActor, Key, Msg, Progress, Row, Term, Timer};
+use crate::chain::{Actor, Key, Message, Progress, Row, Term, Timer};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -41,7 +41,7 @@ const MAX_HEAD_QUERIES: u32 = 2;
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Returns whether removing any member would violate `min-copies`, now or when this replica
     /// entered its epoch's final term.
-    fn has_none_to_spare(&self, state: &ReplicaState<S>) -> bool {
+    fn has_none_to_spare(&self, state: &State<S>) -> bool {
         // A handover that has frozen the log (the final term) must complete, even if `min-copies`
         // has since been lowered.
         self.copies > 1 && state.view.chain.len() <= state.view.enough(self.copies)
@@ -50,7 +50,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Returns whether this tail has stopped waiting for the head to say which entries are
     /// committed.
-    pub(super) fn gives_up_on_head(&self, state: &ReplicaState<S>) -> bool {
+    pub(super) fn gives_up_on_head(&self, state: &State<S>) -> bool {
         state.is_in_doubt()
             && state.view.chain.len() > 1
             && self.has_none_to_spare(state)
@@ -62,10 +62,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// head that is down. Returns whether the learner has enough of the log to become a member.
     pub(super) fn hand_over_log(
         &self,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         learner: Id,
         Caught { upto, done, .. }: Caught,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) -> bool {
         if !self.has_none_to_spare(state) {
             // Under a higher `min-copies`, the tail may have handed over with entries of unknown
@@ -76,7 +76,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if upto < state.committed {
             // A learner that has restarted with uncommitted entries accepts no `Changes` until it
             // commits them, so send it the commit index.
-            out.send(learner, Msg::Ack(Ack { epoch, index: state.committed }));
+            out.send(learner, Message::Ack(Ack { epoch, index: state.committed }));
         }
         // A new term must be synced before any of its messages is sent. Only a `Caught` with `done`
         // set guarantees that: see `is_barrier`.
@@ -99,8 +99,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_learner_waits(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
-        out: &mut Out<ChainActor<S, M>>,
+        state: &mut Cow<'_, State<S>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let (Some((since, place)), Some(tail)) = (state.learns(id), state.view.tail()) else {
             return;
@@ -109,7 +109,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if state.is_in_final_term() {
             // `Caught` is sent only after the disk sync, so the entries that it reports are
             // durable.
-            out.send(tail, Msg::Caught(Caught { since, upto: state.progress.said, done: true }));
+            out.send(
+                tail,
+                Message::Caught(Caught { since, upto: state.progress.said, done: true }),
+            );
             out.set_timer(Timer::Learn, self.timeouts.resend.clone());
         } else {
             self.on_learn(id, state, out);
@@ -124,13 +127,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 /// Resets a learner's count of unanswered requests on any message from its tail.
-pub(super) fn note_tail<S: Store<Key, Row>>(id: Id, state: &mut Cow<'_, ReplicaState<S>>, src: Id) {
+pub(super) fn note_tail<S: Store<Key, Row>>(id: Id, state: &mut Cow<'_, State<S>>, src: Id) {
     if state.view.learner() == Some(id) && state.view.tail() == Some(src) {
         reset_silence(state);
     }
 }
 
-impl<S: Store<Key, Row>> ReplicaState<S> {
+impl<S: Store<Key, Row>> State<S> {
     /// Returns whether this replica has entered the final term of its epoch, in which it accepts no
     /// more entries from the head.
     pub(super) fn is_in_final_term(&self) -> bool {

@@ -8,7 +8,7 @@
 //! Lookups and scans lend their rows from the store. Those that return rows only add a copy, so
 //! each rule is written once.
 
-use super::ReplicaState;
+use super::State;
 use crate::chain::{Key, Row, Window};
 use crate::kv::{self, MAX_KEY_BYTES, Table, Value};
 use crate::machine::{Order, Range, Rows, copy_row};
@@ -27,20 +27,20 @@ type Ends = (Bound<kv::Key>, Bound<kv::Key>);
 
 /// A replica's committed rows, overlaid with the writes of its uncommitted log entries.
 pub(super) struct Overlaid<'a, S> {
-    pub(super) state: &'a ReplicaState<S>,
+    pub(super) state: &'a State<S>,
     pub(super) window: &'a Window,
 }
 
 /// A replica's committed rows, with tracking of what one client's commands read from them.
 pub(super) struct Committed<'a, S> {
-    state: &'a ReplicaState<S>,
+    state: &'a State<S>,
     /// Whether an uncommitted entry writes a row that was read, or a key within a scanned range.
     pub(super) is_dirty: Cell<bool>,
     /// Number of rows read.
     pub(super) read: Cell<usize>,
 }
 
-impl<S: Store<Key, Row>> Rows for ReplicaState<S> {
+impl<S: Store<Key, Row>> Rows for State<S> {
     fn get(&self, key: &kv::Key) -> Option<(u64, Value)> {
         copy_row(self, key)
     }
@@ -62,7 +62,7 @@ impl<S: Store<Key, Row>> Rows for ReplicaState<S> {
     }
 }
 
-impl<S: Store<Key, Row>> ReplicaState<S> {
+impl<S: Store<Key, Row>> State<S> {
     fn between(&self, table: Table, (from, to): Ends, order: Order, each: Visitor<'_>) {
         let is_empty = match (&from, &to) {
             (Included(from), Included(to)) => from > to,
@@ -81,7 +81,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
 }
 
 impl<'a, S> Committed<'a, S> {
-    pub(super) fn of(state: &'a ReplicaState<S>) -> Self {
+    pub(super) fn of(state: &'a State<S>) -> Self {
         Committed { state, is_dirty: Cell::new(false), read: Cell::new(0) }
     }
 

@@ -14,9 +14,9 @@
 //! The listing is then a consistent snapshot: every update that was acknowledged before the request
 //! has passed through this replica, and none is still uncommitted here.
 
-use super::{Replica, ReplicaState};
+use super::{Replica, State};
 use crate::chain::msg::{Redirect, Reply, Request};
-use crate::chain::{ChainActor, Key, Msg, Reads, Row};
+use crate::chain::{Actor, Key, Message, Reads, Row};
 use crate::kv::Op;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::store::Store;
@@ -38,9 +38,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_read(
         &self,
         id: Id,
-        state: &ReplicaState<S>,
+        state: &State<S>,
         request: Request,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if self.redirects_read(id, state, &request, out) {
             return;
@@ -48,7 +48,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let Request { id: op_id, key, reads, .. } = request;
         if reads == Reads::Eventual {
             let (_, outcome) = state.peek(&key, &Op::Get);
-            return out.send(op_id.gateway, Msg::Reply(Reply { id: op_id, outcome }));
+            return out.send(op_id.gateway, Message::Reply(Reply { id: op_id, outcome }));
         }
         let is_dirty = state.window.is_dirty(&key)
             && (self.keeps(Mechanism::DirtyToAll)
@@ -56,11 +56,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         match self.responder(id, state, is_dirty) {
             Responder::Here => {
                 let (_, outcome) = state.peek(&key, &Op::Get);
-                out.send(op_id.gateway, Msg::Reply(Reply { id: op_id, outcome }));
+                out.send(op_id.gateway, Message::Reply(Reply { id: op_id, outcome }));
             }
             Responder::Tail(tail) => {
                 let op = Op::Get;
-                out.send(tail, Msg::Request(Request { id: op_id, key, op, reads }));
+                out.send(tail, Message::Request(Request { id: op_id, key, op, reads }));
             }
             Responder::Unavailable => {} // the gateway retries
         }
@@ -70,20 +70,20 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn redirects_read(
         &self,
         id: Id,
-        state: &ReplicaState<S>,
+        state: &State<S>,
         request: &Request,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) -> bool {
         let learner = state.view.learner() == Some(id) && !self.keeps(Mechanism::LearnerSilent);
         if state.view.chain.contains(&id) || learner {
             return false;
         }
-        out.send(request.id.gateway, Msg::Redirect(Redirect { view: state.view.clone() }));
+        out.send(request.id.gateway, Message::Redirect(Redirect { view: state.view.clone() }));
         true
     }
 
     /// Chooses the replica for a read. `is_dirty` says whether an uncommitted entry affects it.
-    pub(super) fn responder(&self, id: Id, state: &ReplicaState<S>, is_dirty: bool) -> Responder {
+    pub(super) fn responder(&self, id: Id, state: &State<S>, is_dirty: bool) -> Responder {
         let learner = state.view.learner() == Some(id) && !self.keeps(Mechanism::LearnerSilent);
         if !state.view.chain.contains(&id) && !learner {
             return Responder::Unavailable;
@@ -125,16 +125,16 @@ mod tests {
         member
     }
 
-    fn get(key: &str, reads: Reads) -> Msg {
-        Msg::Request(Request { id: op_id(9), key: key.into(), op: Op::Get, reads })
+    fn get(key: &str, reads: Reads) -> Message {
+        Message::Request(Request { id: op_id(9), key: key.into(), op: Op::Get, reads })
     }
 
-    fn found() -> (usize, Msg) {
-        (GATEWAY, Msg::Reply(Reply { id: op_id(9), outcome: Outcome::Value("a".into()) }))
+    fn found() -> (usize, Message) {
+        (GATEWAY, Message::Reply(Reply { id: op_id(9), outcome: Outcome::Value("a".into()) }))
     }
 
-    fn scan(after: Option<&str>, limit: u32) -> Msg {
-        Msg::Scan(Scan { ticket: 1, after: after.map(Into::into), limit })
+    fn scan(after: Option<&str>, limit: u32) -> Message {
+        Message::Scan(Scan { ticket: 1, after: after.map(Into::into), limit })
     }
 
     #[test]
@@ -170,7 +170,7 @@ mod tests {
         let mut outside = started(replica(), 1, view.clone(), []);
         assert_eq!(
             outside.hears(GATEWAY, get("x", Reads::Eventual)),
-            [(GATEWAY, Msg::Redirect(Redirect { view }))]
+            [(GATEWAY, Message::Redirect(Redirect { view }))]
         );
         assert!(outside.ignores(GATEWAY, scan(None, 1)));
     }
@@ -190,7 +190,7 @@ mod tests {
                 let [(1, passed)] = &sent[..] else { panic!("{after:?} {limit}: {sent:?}") };
                 sent = tail.hears(0, passed.clone());
             }
-            assert!(matches!(sent[..], [(GATEWAY, Msg::Scanned(_))]), "{after:?} {limit}");
+            assert!(matches!(sent[..], [(GATEWAY, Message::Scanned(_))]), "{after:?} {limit}");
         }
     }
 
@@ -198,7 +198,7 @@ mod tests {
     fn a_page_is_bounded_whatever_the_client_asks_for() {
         let mut head = member(0, (0..SCAN_KEYS).map(|key| data(&key.to_string(), 0)));
         let sent = head.hears(GATEWAY, scan(None, u32::MAX));
-        let [(_, Msg::Scanned(page))] = &sent[..] else { panic!("{sent:?}") };
+        let [(_, Message::Scanned(page))] = &sent[..] else { panic!("{sent:?}") };
         assert_eq!(page.keys.len(), SCAN_KEYS as usize);
     }
 }

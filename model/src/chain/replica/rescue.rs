@@ -9,8 +9,8 @@
 //! committed, as in a re-bootstrap. The result has every acknowledged write, and perhaps
 //! unacknowledged ones.
 
-use super::{PART_ROWS, Replica, ReplicaState};
-use crate::chain::{ChainState, Key, Row};
+use super::{PART_ROWS, Replica, State};
+use crate::chain::{ActorState, Key, Row};
 use crate::coordinator;
 use crate::kv;
 use crate::mechanism::Mechanisms;
@@ -23,12 +23,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// entries that were not known to be committed, or `None` if it is not a replica's store.
     ///
     /// Never save the returned state: a member of a chain may not commit entries by itself.
-    pub fn rescue(&self, id: Id, store: S) -> Option<(ReplicaState<S>, u64)> {
+    pub fn rescued(&self, id: Id, store: S) -> Option<(State<S>, u64)> {
         let Some(Row::Committed { index: known, .. }) = store.get(&Key::Committed) else {
             return None;
         };
         let mut out = Out::new(); // discarded
-        let ChainState::Replica(mut state) = self.on_start(id, &Some(store), &mut out) else {
+        let ActorState::Replica(mut state) = self.on_start(id, &Some(store), &mut out) else {
             return None;
         };
         self.commit_log(id, &mut state, u64::MAX, &mut out);
@@ -37,7 +37,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 }
 
-impl<S: Store<Key, Row>> ReplicaState<S> {
+impl<S: Store<Key, Row>> State<S> {
     /// Returns all keys of `Table::Plain` with their values, in order. Reads one page at a time.
     pub fn into_pairs(self) -> impl Iterator<Item = (kv::Key, kv::Value)> {
         let (first, end) = (Key::Data("".into()), Key::Views(coordinator::Key::Decided));
@@ -90,7 +90,7 @@ mod tests {
 
     fn rescued(id: usize, store: Ours) -> (Vec<(kv::Key, kv::Value)>, u64) {
         let replica = Replica::new(Timeouts::default());
-        let (state, unsure) = replica.rescue(Id::from(id), store).expect("it starts");
+        let (state, unsure) = replica.rescued(Id::from(id), store).expect("it starts");
         let keys = state.keys as usize;
         let pairs: Vec<_> = state.into_pairs().collect();
         assert_eq!(pairs.len(), keys);
@@ -107,7 +107,7 @@ mod tests {
             assert_eq!(rescued(id, store()), (pairs([("a", "2"), ("c", "new")]), 3), "{id}");
         }
         let store = Ours::default();
-        assert!(Replica::new(Timeouts::default()).rescue(Id::from(0), store).is_none());
+        assert!(Replica::new(Timeouts::default()).rescued(Id::from(0), store).is_none());
     }
 
     /// A learner that was deleting its old data may have only part of its log left, so the log must

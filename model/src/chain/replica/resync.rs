@@ -7,9 +7,9 @@
 //! does. It cannot resume from an unfinished transfer, so it removes all rows and fetches them from
 //! the tail.
 
-use super::{Replica, ReplicaState};
-use crate::chain::encoding::{DIVERGED, Message};
-use crate::chain::{ChainActor, Key, Lease, Msg, Row, Timer};
+use super::{Replica, State};
+use crate::chain::encoding::DIVERGED;
+use crate::chain::{Actor, Key, Lease, Message, Row, Timer};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::mechanism::{Keeps, Mechanisms, Rule};
@@ -23,9 +23,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_diverged(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         epoch: u64,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if epoch != state.view.epoch || !state.view.chain.contains(&id) || state.transfer.is_some()
         {
@@ -42,28 +42,23 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Returns whether to ignore a message. A diverged member accepts only a view that removes it.
-    pub(super) fn ignores_while_diverged(
-        &self,
-        id: Id,
-        state: &ReplicaState<S>,
-        msg: &Message,
-    ) -> bool {
+    pub(super) fn ignores_while_diverged(&self, id: Id, state: &State<S>, msg: &Message) -> bool {
         if !state.awaits_removal(id) {
             return false;
         }
-        let Message::Install(Install { view }) = msg else { return true };
+        let Message::Views(coordinator::Msg::Install(Install { view })) = msg else { return true };
         view.chain.contains(&id) && self.keeps(Rule::DivergedStaysOut)
     }
 
     /// Polls the coordinators for the view that removes this diverged member.
-    pub(super) fn ask_for_removal(&self, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
-        let ask = Msg::Views(coordinator::Msg::Ask(Ask { epoch: state.view.epoch }));
+    pub(super) fn ask_for_removal(&self, state: &State<S>, out: &mut Out<Actor<S, M>>) {
+        let ask = Message::Views(coordinator::Msg::Ask(Ask { epoch: state.view.epoch }));
         out.broadcast(&state.view.coordinators, &ask);
         out.set_timer(Timer::Heartbeat, self.timeouts.views.heartbeat.clone());
     }
 }
 
-impl<S: Store<Key, Row>> ReplicaState<S> {
+impl<S: Store<Key, Row>> State<S> {
     /// Returns whether this replica's rows were found to differ from those of the other members,
     /// and it has not begun to replace them.
     pub fn has_diverged(&self) -> bool {
@@ -79,7 +74,6 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::audit::resync;
     use crate::chain::msg::Fetch;
     use crate::chain::replica::tests::*;
     use crate::chain::{Report, Term};
@@ -97,13 +91,13 @@ mod tests {
     fn a_member_that_differs_is_silent_until_it_is_removed_and_then_fetches_everything() {
         let mut member = member();
         member.hears(0, update(Term { last: 1, ..TERM }, 2));
-        assert_eq!(member.hears(1, resync(5)), []);
+        assert_eq!(member.hears(1, Message::DataDiverged(5)), []);
         assert_eq!(member.knows().lease, Lease { boot: 2, ..Lease::default() });
         assert_eq!(member.saved(Key::Started), Some(Row::Incarnation(2)));
         assert_eq!(member.fires(Timer::Resend), []);
         member.restart();
         assert!(member.knows().has_diverged() && member.ignores(GATEWAY, request(entry(2))));
-        let ask = Msg::Views(coordinator::Msg::Ask(Ask { epoch: 5 }));
+        let ask = Message::Views(coordinator::Msg::Ask(Ask { epoch: 5 }));
         for _ in 0..2 {
             assert_eq!(member.fires(Timer::Heartbeat), [(COORDINATOR, ask.clone())]);
         }
@@ -113,15 +107,24 @@ mod tests {
         let join = (COORDINATOR, report(Report::Join));
         assert!(member.fires(Timer::Heartbeat).contains(&join));
         member.installs(view(8, &[0, 2], Some((1, 8))));
-        assert_eq!(member.fires(Timer::Learn), [(2, Msg::Fetch(Fetch { since: 8, after: None }))]);
+        assert_eq!(
+            member.fires(Timer::Learn),
+            [(2, Message::Fetch(Fetch { since: 8, after: None }))]
+        );
         assert!(!member.knows().has_diverged() && member.saved(data("x", 1).0).is_none());
     }
 
     #[test]
     fn only_a_finding_of_its_own_about_the_current_view_counts() {
-        assert!(member().ignores(2, resync(5)) && member().ignores(1, resync(4)));
-        assert!(started(replica(), 3, view(5, &[0, 1, 2], None), []).ignores(3, resync(5)));
+        assert!(
+            member().ignores(2, Message::DataDiverged(5))
+                && member().ignores(1, Message::DataDiverged(4))
+        );
+        assert!(
+            started(replica(), 3, view(5, &[0, 1, 2], None), [])
+                .ignores(3, Message::DataDiverged(5))
+        );
         let tail = started(replica(), 2, view(5, &[0, 1, 2], Some((3, 5))), [HANDED_OVER]);
-        assert!(tail.ignores(2, resync(5)));
+        assert!(tail.ignores(2, Message::DataDiverged(5)));
     }
 }

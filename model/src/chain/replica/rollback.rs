@@ -17,10 +17,9 @@
 //! The [`witness`](crate::witness) detects a rollback of any node's disk, but only if more than the
 //! last second of writes is lost.
 
-use super::{Replica, ReplicaState};
-use crate::chain::encoding::Message;
-use crate::chain::msg::{Ack, Durable, Update};
-use crate::chain::{ChainActor, Key, Msg, Row, Term};
+use super::{Replica, State};
+use crate::chain::msg::{Ack, Durable, Unsure, Update};
+use crate::chain::{Actor, Key, Message, Row, Term};
 use crate::mechanism::{Keeps, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -35,16 +34,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(in crate::chain) fn detects_rollback(
         &self,
         id: Id,
-        state: &ReplicaState<S>,
+        state: &State<S>,
         src: Id,
         msg: &Message,
     ) -> bool {
         let (view, own) = (&state.view, state.progress.term);
         let lacks = match msg {
             Message::Ack(Ack { epoch, index }) => *epoch >= view.epoch && *index > state.last(),
-            Message::Committed { term, index } | Message::Synced { term, index } => {
+            Message::Committed(Durable { term, index }) => {
                 let had = if *term < own { own.last } else { state.last() };
-                view.head() == Some(id) && term.epoch == view.epoch && *index > had
+                term.epoch == view.epoch && *index > had
             }
             _ => false,
         };
@@ -56,11 +55,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Returns whether a message belongs to a new term whose head lacks entries that this member
     /// has committed.
-    pub(super) fn is_of_older_head(&self, id: Id, state: &ReplicaState<S>, msg: &Message) -> bool {
+    pub(super) fn is_of_older_head(&self, id: Id, state: &State<S>, msg: &Message) -> bool {
         let (Message::Update(Update { term, .. })
         | Message::Durable(Durable { term, .. })
-        | Message::Synced { term, .. }
-        | Message::Committed { term, .. }) = msg
+        | Message::Synced(Durable { term, .. })
+        | Message::Committed(Durable { term, .. })) = msg
         else {
             return false;
         };
@@ -72,24 +71,20 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Tells the head how far this member has committed, and in which term.
-    pub(super) fn send_committed_to_head(
-        &self,
-        state: &ReplicaState<S>,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
+    pub(super) fn send_committed_to_head(&self, state: &State<S>, out: &mut Out<Actor<S, M>>) {
         let term = state.progress.term.max(Term { epoch: state.view.epoch, ..Term::default() });
-        let committed = Message::Committed { term, index: state.committed };
-        out.broadcast(&state.view.head(), &committed.encode());
+        let committed = Message::Committed(Durable { term, index: state.committed });
+        out.broadcast(&state.view.head(), &committed);
     }
 
     /// Asks the other members for their commit indexes, after a start or while there is no lease.
-    pub(super) fn probe(&self, id: Id, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
+    pub(super) fn probe(&self, id: Id, state: &State<S>, out: &mut Out<Actor<S, M>>) {
         let view = &state.view;
         let asks = self.probes && self.keeps(Rule::MembersProbed);
         let is_due = state.lease.n < PROBES || !state.lease.is_live();
         if asks && is_due && view.chain.contains(&id) {
             let others = view.chain.iter().filter(|other| **other != id);
-            out.broadcast(others, &Message::CommitQuery { epoch: view.epoch }.encode());
+            out.broadcast(others, &Message::CommitQuery(Unsure { epoch: view.epoch }));
         }
     }
 
@@ -98,10 +93,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_commit_query(
         &self,
         id: Id,
-        state: &ReplicaState<S>,
+        state: &State<S>,
         src: Id,
         epoch: u64,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let view = &state.view;
         let is_current = epoch == view.epoch;
@@ -111,7 +106,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         } else if is_current && view.head() == Some(src) {
             self.send_committed_to_head(state, out);
         } else if epoch <= view.epoch {
-            out.send(src, Msg::Ack(Ack { epoch: view.epoch, index: state.committed }));
+            out.send(src, Message::Ack(Ack { epoch: view.epoch, index: state.committed }));
         }
     }
 }

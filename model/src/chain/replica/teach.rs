@@ -7,10 +7,10 @@
 //!
 //! 1. A view names the *learner*, and `since`, the epoch in which the transfer began. From then on
 //!    the tail **retains** what it commits: the entries stay in its log.
-//! 2. The learner drives the transfer. It fetches the tail's rows, page by page ([`Msg::Fetch`],
-//!    [`Msg::Rows`]), while they change. It also tells the tail how far it has caught up
-//!    ([`Msg::Caught`]), and the tail answers with the rows that later entries have touched
-//!    ([`Msg::Changes`]): rows as they are now, never operations. The tail retains no entry that
+//! 2. The learner drives the transfer. It fetches the tail's rows, page by page ([`Message::Fetch`],
+//!    [`Message::Rows`]), while they change. It also tells the tail how far it has caught up
+//!    ([`Message::Caught`]), and the tail answers with the rows that later entries have touched
+//!    ([`Message::Changes`]): rows as they are now, never operations. The tail retains no entry that
 //!    the learner has caught up with.
 //! 3. When the learner says that its scan is done, the tail **hands over**, durably: the learner is
 //!    its successor from now on. New entries go to the learner as updates, after the entries that
@@ -29,19 +29,24 @@
 //!
 //! **A returning member** needs only the entries after its commit index. So every member retains
 //! the keys and the operation id of each committed entry, up to a limit in bytes, even without a
-//! learner. A learner that was a member sends its index ([`Msg::Resume`]). If the tail retains all
-//! later entries it confirms that ([`Msg::Resumed`]), and steps 2 to 4 follow without a scan, at a
+//! learner. A learner that was a member sends its index ([`Message::Resume`]). If the tail retains all
+//! later entries it confirms that ([`Message::Resumed`]), and steps 2 to 4 follow without a scan, at a
 //! cost proportional to what was missed. Otherwise the learner makes a full copy.
+//!
+//! **A long link** would stay idle between a page and the next request. So the tail *reads ahead*:
+//! after each page it tells itself to send the next ([`Message::ReadAhead`]). Its node delays that
+//! message while enough pages are on their way. `learn` has the rule that makes this safe.
 //!
 //! Messages of a transfer carry `since` in place of the current epoch. It identifies both the tail
 //! and the learner, and no such message becomes false later. So the removal of another member does
 //! not interrupt a transfer.
 
 use super::updates::reset_silence;
-use super::{PART_BYTES, Replica, ReplicaState, Transfer, mutants};
+use super::{PART_BYTES, Replica, State, Transfer, mutants};
 use crate::chain::encoding::Change;
 use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
-use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer};
+use crate::chain::wire::READS_AHEAD;
+use crate::chain::{Actor, Key, Message, Report, Row, Timer};
 use crate::coordinator;
 use crate::kv::OpId;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
@@ -73,31 +78,62 @@ const LEARNER_TIMEOUT_FACTOR: u32 = 3;
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Returns whether this replica is the tail of the transfer to `src` that began in epoch
     /// `since`.
-    fn is_transfer_source(&self, id: Id, state: &ReplicaState<S>, src: Id, since: u64) -> bool {
+    fn is_transfer_source(&self, id: Id, state: &State<S>, src: Id, since: u64) -> bool {
         let this = state.view.learner == Some((src, since))
             || !self.keeps(Mechanism::CaughtOfThisSince) && state.view.learner() == Some(src);
         this && state.view.tail() == Some(id)
     }
 
-    /// Sends the learner a page of rows. After the handover a request can only be a late duplicate.
+    /// Answers the learner's request for a page of rows.
     pub(super) fn on_fetch(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         src: Id,
-        Fetch { since, after }: Fetch,
-        out: &mut Out<ChainActor<S, M>>,
+        fetch: Fetch,
+        out: &mut Out<Actor<S, M>>,
     ) {
-        if !self.is_transfer_source(id, state, src, since) {
+        if !self.is_transfer_source(id, state, src, fetch.since) {
             return;
         }
         self.await_learner(id, state, out);
+        self.send_page(id, state, src, fetch, out);
+    }
+
+    /// Sends the learner a page that it has not asked for yet, unless the transfer has ended.
+    pub(super) fn on_read_ahead(
+        &self,
+        id: Id,
+        state: &State<S>,
+        next: Fetch,
+        out: &mut Out<Actor<S, M>>,
+    ) {
+        let Some(learner) = state.view.learner() else { return };
+        if self.is_transfer_source(id, state, learner, next.since) {
+            self.send_page(id, state, learner, next, out);
+        }
+    }
+
+    /// Sends a page, and goes on to the next one if all learners can take that. After the handover
+    /// the learner has all pages.
+    fn send_page(
+        &self,
+        id: Id,
+        state: &State<S>,
+        learner: Id,
+        Fetch { since, after }: Fetch,
+        out: &mut Out<Actor<S, M>>,
+    ) {
         if state.has_handed_over(id) {
             return;
         }
         let (rows, last) = self.part(state, after.as_ref());
+        let end = rows.last().map(|(key, _)| key.clone());
         let committed = state.committed;
-        out.send(src, Msg::Rows(Rows { since, after, rows, last, committed }));
+        out.send(learner, Message::Rows(Rows { since, after, rows, last, committed }));
+        if !last && self.reads_ahead && state.level >= READS_AHEAD {
+            out.send(id, Message::ReadAhead(Fetch { since, after: end }));
+        }
     }
 
     /// Tells a returning learner whether this tail retains all entries after `upto`. The answer
@@ -105,10 +141,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_resume(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         src: Id,
         Resume { since, upto, last }: Resume,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if !self.is_transfer_source(id, state, src, since) {
             return;
@@ -127,16 +163,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let may_repeat =
             state.is_in_doubt() && state.window.iter().any(|(_, entry)| entry.op.is_plain());
         let goes_on = is_retained && is_of_this_history && !may_repeat;
-        out.send(src, Msg::Resumed(Resumed { since, goes_on }));
+        out.send(src, Message::Resumed(Resumed { since, goes_on }));
     }
 
     /// Returns whether this tail still expects the head to say which of its entries are committed.
-    fn waits_for_head(&self, state: &ReplicaState<S>) -> bool {
+    fn waits_for_head(&self, state: &State<S>) -> bool {
         state.is_in_doubt() && !self.gives_up_on_head(state)
     }
 
     /// Returns whether the retained log is over its limit, or retention is off.
-    pub(super) fn exceeds_retention(&self, state: &ReplicaState<S>) -> bool {
+    pub(super) fn exceeds_retention(&self, state: &State<S>) -> bool {
         self.retain_bytes == 0 || state.held.bytes > self.retain_bytes
     }
 
@@ -146,10 +182,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_caught(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         src: Id,
         Caught { since, upto, done }: Caught,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if !self.is_transfer_source(id, state, src, since)
             || upto.saturating_add(1) < state.retained
@@ -188,19 +224,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let caught = Caught { since, upto, done };
         if state.has_handed_over(id) && self.hand_over_log(state, src, caught, out) && ready {
-            let report = Msg::Views(coordinator::Msg::Report(Report::Ready { since }));
+            let report = Message::Views(coordinator::Msg::Report(Report::Ready { since }));
             out.broadcast(&state.view.coordinators, &report);
         }
     }
 
     /// Restarts the timer for a silent learner. The timeout is long during the copy, and short
     /// after the handover, when writes depend on the learner.
-    pub(super) fn await_learner(
-        &self,
-        id: Id,
-        state: &ReplicaState<S>,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
+    pub(super) fn await_learner(&self, id: Id, state: &State<S>, out: &mut Out<Actor<S, M>>) {
         if self.timeouts.unheard.is_none() {
             return;
         }
@@ -219,12 +250,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Reports to the coordinators that the learner has been silent for too long.
-    pub(super) fn on_silence(
-        &self,
-        id: Id,
-        state: &ReplicaState<S>,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
+    pub(super) fn on_silence(&self, id: Id, state: &State<S>, out: &mut Out<Actor<S, M>>) {
         if state.view.tail() == Some(id) && state.view.learner.is_some() {
             self.report_silence(state, out);
             self.await_learner(id, state, out);
@@ -233,12 +259,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Pushes the changes committed from `index` on to the learner, if it was caught up. A lagging
     /// learner requests them itself.
-    pub(super) fn push_changes(
-        &self,
-        state: &ReplicaState<S>,
-        index: u64,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
+    pub(super) fn push_changes(&self, state: &State<S>, index: u64, out: &mut Out<Actor<S, M>>) {
         if let Some((learner, since)) = state.view.learner
             && state.retained == index
         {
@@ -248,7 +269,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Returns whether the learner's backlog, the changes from index `from` on, is small enough for
     /// a handover. New writes stall until the backlog is transferred.
-    fn is_backlog_small(&self, state: &ReplicaState<S>, from: u64) -> bool {
+    fn is_backlog_small(&self, state: &State<S>, from: u64) -> bool {
         let (first, to) = (Key::Log(from), Key::Log(state.committed));
         let log = state.page(Bound::Included(&first), Bound::Included(&to), self.part_rows);
         let mut bytes = 0;
@@ -266,11 +287,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// worth.
     pub(super) fn send_changes(
         &self,
-        state: &ReplicaState<S>,
+        state: &State<S>,
         learner: Id,
         since: u64,
         from: u64,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let (first, to) = (Key::Log(from), Key::Log(state.committed));
         let (first, to) = (Bound::Included(&first), Bound::Included(&to));
@@ -309,7 +330,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         {
             first.push(Change::ConsistentAt(state.committed).encode());
         }
-        out.send(learner, Msg::Changes(Changes { since, from, changes }));
+        out.send(learner, Message::Changes(Changes { since, from, changes }));
     }
 
     /// Returns the current contents of the rows that an entry wrote, with tombstones for absent
@@ -320,7 +341,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// size limit.
     fn touched(
         &self,
-        state: &ReplicaState<S>,
+        state: &State<S>,
         id: &OpId,
         entry: &Row,
         batch: Option<u64>,
@@ -343,7 +364,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Returns the page of rows after a key, and whether it is the last. The deduplication table
     /// comes before the data.
-    fn part(&self, state: &ReplicaState<S>, after: Option<&Key>) -> (Vec<(Key, Row)>, bool) {
+    fn part(&self, state: &State<S>, after: Option<&Key>) -> (Vec<(Key, Row)>, bool) {
         let mut rows = Vec::new();
         for (first, end) in Key::copied() {
             let is_lanes = matches!(first, Key::Lane(..));
@@ -370,7 +391,7 @@ fn size(key: &Key, row: &Row) -> usize {
     key.len() + row.bytes()
 }
 
-impl<S: Store<Key, Row>> ReplicaState<S> {
+impl<S: Store<Key, Row>> State<S> {
     /// Returns whether this is a tail that has handed over to its learner.
     pub fn has_handed_over(&self, id: Id) -> bool {
         self.transfer == Some(Transfer::HandedOver)

@@ -1,16 +1,15 @@
 //! Tests of a whole replica, and fixtures for the tests of its modules.
 
 use super::*;
-use crate::chain::msg::{Ack, Caught, Durable, Update};
+use crate::chain::msg::{Ack, Caught, Durable};
 pub use crate::chain::view::tests::{COORDINATOR, view};
 use crate::chain::{Reads, Report, Term};
-use crate::coordinator;
 use crate::coordinator::msg::Install;
 use crate::store::MapStore;
 use crate::tests::{Sent, Solo};
 
 pub type Ours = MapStore<Key, Row>;
-pub type Tested = Solo<ChainActor<Ours>>;
+pub type Tested = Solo<Actor<Ours>>;
 
 pub const GATEWAY: usize = 4;
 pub const STRANGER: usize = 7;
@@ -40,29 +39,32 @@ pub fn started(
     let mut store = Ours::default();
     Replica::init(&mut store, view);
     rows.into_iter().for_each(|(key, row)| store.put(key, row));
-    Solo::start(ChainActor::Replica(replica), own, store)
+    Solo::start(Actor::Replica(replica), own, store)
 }
 
 impl Tested {
-    pub fn knows(&self) -> &ReplicaState<Ours> {
-        let ChainState::Replica(state) = &self.state else { panic!("it is no replica that runs") };
+    pub fn knows(&self) -> &State<Ours> {
+        let ActorState::Replica(state) = &self.state else { panic!("it is no replica that runs") };
         state
     }
 
-    pub fn installs(&mut self, view: View) -> Sent<ChainActor<Ours>> {
-        self.hears(COORDINATOR, Msg::Views(coordinator::Msg::Install(Install { view })))
+    pub fn installs(&mut self, view: View) -> Sent<Actor<Ours>> {
+        self.hears(COORDINATOR, Message::Views(coordinator::Msg::Install(Install { view })))
     }
 
     /// Delivers a coordinator's grant for the newest heartbeat.
     pub fn gets_grant_of(&mut self, src: usize) {
         let Lease { boot, n, .. } = self.knows().lease;
-        self.hears(src, Msg::Views(coordinator::Msg::Lease(coordinator::msg::Lease { boot, n })));
+        self.hears(
+            src,
+            Message::Views(coordinator::Msg::Lease(coordinator::msg::Lease { boot, n })),
+        );
     }
 
     /// Makes a head log an entry, and returns the messages that it sends once the entry is synced.
-    pub fn writes(&mut self, entry: Entry) -> Sent<ChainActor<Ours>> {
+    pub fn writes(&mut self, entry: Entry) -> Sent<Actor<Ours>> {
         self.hears(GATEWAY, request(entry));
-        self.hears(self.id.into(), durable(self.knows().progress.term, self.knows().last()))
+        self.hears(self.id.into(), synced(self.knows().progress.term, self.knows().last()))
     }
 
     pub fn saved(&self, key: Key) -> Option<Row> {
@@ -118,32 +120,40 @@ pub fn learning(place: Cursor) -> (Key, Row) {
     (Key::Transfer, Row::Transfer(Transfer::Learning { since: TERM.epoch, place }))
 }
 
-pub fn request(Entry { id, key, op }: Entry) -> Msg {
-    Msg::Request(Request { id, key, op, reads: Reads::Any })
+pub fn request(Entry { id, key, op }: Entry) -> Message {
+    Message::Request(Request { id, key, op, reads: Reads::Any })
 }
 
-pub fn done(seq: u64) -> Msg {
-    Msg::Reply(Reply { id: op_id(seq), outcome: Outcome::Done })
+pub fn done(seq: u64) -> Message {
+    Message::Reply(Reply { id: op_id(seq), outcome: Outcome::Done })
 }
 
-pub fn update(term: Term, index: u64) -> Msg {
-    Msg::Update(Update { term, index, entry: entry(index) })
+pub fn update(term: Term, index: u64) -> Message {
+    Message::Update(Update { term, index, entry: entry(index) })
 }
 
-pub fn durable(term: Term, index: u64) -> Msg {
-    Msg::Durable(Durable { term, index })
+pub fn durable(term: Term, index: u64) -> Message {
+    Message::Durable(Durable { term, index })
 }
 
-pub fn ack(index: u64) -> Msg {
-    Msg::Ack(Ack { epoch: TERM.epoch, index })
+pub fn synced(term: Term, index: u64) -> Message {
+    Message::Synced(Durable { term, index })
 }
 
-pub fn caught(upto: u64, done: bool) -> Msg {
-    Msg::Caught(Caught { since: TERM.epoch, upto, done })
+pub fn committed(term: Term, index: u64) -> Message {
+    Message::Committed(Durable { term, index })
 }
 
-pub fn report(report: Report) -> Msg {
-    Msg::Views(coordinator::Msg::Report(report))
+pub fn ack(index: u64) -> Message {
+    Message::Ack(Ack { epoch: TERM.epoch, index })
+}
+
+pub fn caught(upto: u64, done: bool) -> Message {
+    Message::Caught(Caught { since: TERM.epoch, upto, done })
+}
+
+pub fn report(report: Report) -> Message {
+    Message::Views(coordinator::Msg::Report(report))
 }
 
 #[test]
@@ -152,7 +162,7 @@ fn a_member_behind_the_head_redirects_a_write() {
     let mut tail = started(replica(), 1, view.clone(), []);
     assert_eq!(
         tail.hears(GATEWAY, request(entry(1))),
-        [(GATEWAY, Msg::Redirect(Redirect { view }))]
+        [(GATEWAY, Message::Redirect(Redirect { view }))]
     );
 }
 
@@ -177,7 +187,7 @@ fn an_only_member_needs_a_lease_to_take_a_write_and_to_reply() {
     assert_eq!(alone.writes(entry(1)), [(GATEWAY, done(1))]);
     alone.hears(GATEWAY, request(entry(2)));
     alone.fires(Timer::Lapse(0));
-    assert_eq!(alone.hears(0, durable(TERM, 2)), []);
+    assert_eq!(alone.hears(0, synced(TERM, 2)), []);
     assert!(!head(view(5, &[0, 1], None)).ignores(GATEWAY, request(entry(1))), "it is one of two");
 }
 
@@ -221,7 +231,7 @@ fn a_renewed_lease_cancels_the_timer_of_the_previous_one() {
 #[test]
 fn a_request_waits_for_the_disk_of_its_gateway_but_not_of_a_forwarding_replica() {
     let read = request(Entry { op: Op::Get, ..entry(1) });
-    let leaves = |src: usize| crate::chain::leaves_at_once(src.into(), Id::from(1), &read);
+    let leaves = |src: usize| read.leaves_at_once(src.into());
     assert_eq!([GATEWAY, 0].map(leaves), [false, true]);
 }
 

@@ -39,11 +39,10 @@
 //! entries touch, and hands over to no learner. A replica in doubt asks the head (`CommitQuery`),
 //! which tells it the commit index and the term, and so which entries to drop.
 
-use super::{RESEND_BYTES, RESEND_ENTRIES, Replica, ReplicaState, mutants};
-use crate::chain::encoding::Message;
-use crate::chain::msg::{Ack, Durable, Missing, Reply, Update};
+use super::{RESEND_BYTES, RESEND_ENTRIES, Replica, State, mutants};
+use crate::chain::msg::{Ack, Durable, Missing, Reply, Unsure, Update};
 use crate::chain::term::Progress;
-use crate::chain::{ChainActor, Entry, Key, Msg, Report, Row, Term, Timer};
+use crate::chain::{Actor, Entry, Key, Message, Report, Row, Term, Timer};
 use crate::coordinator;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::store::Store;
@@ -55,12 +54,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Resets the replication progress after a restart or a view change, when the log is durable. A
     /// head begins a new term. Other replicas wait for the head to confirm their entries. The
     /// caller sets `doubt`.
-    pub(super) fn begin_term(
-        &self,
-        id: Id,
-        state: &mut ReplicaState<S>,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
+    pub(super) fn begin_term(&self, id: Id, state: &mut State<S>, out: &mut Out<Actor<S, M>>) {
         let (epoch, boot, last) = (state.view.epoch, state.lease.boot, state.last());
         let is_head = state.view.head() == Some(id);
         state.progress = if is_head {
@@ -77,14 +71,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Marks the uncommitted entries as in doubt: clients or other replicas may have been told that
     /// they are committed.
-    pub(super) fn begin_doubt(&self, id: Id, state: &mut ReplicaState<S>) {
+    pub(super) fn begin_doubt(&self, id: Id, state: &mut State<S>) {
         let is_in_view = state.view.chain.contains(&id) || state.view.learner() == Some(id);
         let last = state.last();
         state.doubt = if last > state.committed && is_in_view { last } else { 0 };
     }
 
     /// Returns the newest term that this replica has entered.
-    fn entered(&self, state: &ReplicaState<S>) -> Term {
+    fn entered(&self, state: &State<S>) -> Term {
         match state.store.get(&Key::Term) {
             Some(Row::Term(term)) if self.keeps(Mechanism::TermRecovered) => term,
             _ => Term::default(),
@@ -93,7 +87,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Enters `term` if it is newer, and drops the entries that the head did not have when that
     /// term began.
-    fn enter(&self, state: &mut ReplicaState<S>, term: Term) {
+    fn enter(&self, state: &mut State<S>, term: Term) {
         if term <= state.progress.term {
             return;
         }
@@ -117,10 +111,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn take(
         &self,
         id: Id,
-        state: &mut ReplicaState<S>,
+        state: &mut State<S>,
         index: u64,
         entry: Entry,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let successor = self.successor(id, state);
         if successor.is_some() && state.window.is_empty() {
@@ -138,9 +132,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let term = state.progress.term;
         mutants::after_logging(self, id, state, index, &entry, out);
         if let Some(successor) = successor {
-            out.send(successor, Msg::Update(Update { term, index, entry }));
+            out.send(successor, Message::Update(Update { term, index, entry }));
         }
-        out.send(id, Message::Synced { term, index }.encode());
+        out.send(id, Message::Synced(Durable { term, index }));
         mutants::after_passing_on(self, id, state, index, out);
     }
 
@@ -149,10 +143,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_update(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         src: Id,
         Update { term, index, entry }: Update,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let epoch = term.epoch;
         if self.is_of_another_epoch(state, epoch)
@@ -167,11 +161,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             // A duplicate: the last `Ack` may be lost. Acknowledge only what is committed here.
             let own = self.keeps(Mechanism::OwnAcknowledgement);
             let index = if own { state.committed } else { index };
-            return out.send(src, Msg::Ack(Ack { epoch, index }));
+            return out.send(src, Message::Ack(Ack { epoch, index }));
         }
         if index > next && self.keeps(Mechanism::FifoCheck) {
             if state.early == 0 {
-                out.send(src, Msg::Missing(Missing { epoch, next }));
+                out.send(src, Message::Missing(Missing { epoch, next }));
             }
             if index > state.early {
                 state.to_mut().early = index;
@@ -184,14 +178,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if index > state.last() && self.is_full(&state.window) && is_bounded {
             // The head had room for this uncommitted entry, so it knows of commits that this
             // replica has forgotten or not yet heard of. The predecessor will resend the update.
-            return out.send(src, Msg::Ack(Ack { epoch, index: state.committed }));
+            return out.send(src, Message::Ack(Ack { epoch, index: state.committed }));
         }
         let state = state.to_mut();
         self.enter(state, term);
         self.take(id, state, index, entry, out);
         let early = std::mem::take(&mut state.early);
         if early > index {
-            out.send(src, Msg::Missing(Missing { epoch, next: index + 1 }));
+            out.send(src, Message::Missing(Missing { epoch, next: index + 1 }));
         }
     }
 
@@ -199,10 +193,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_synced(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
-        term: Term,
-        index: u64,
-        out: &mut Out<ChainActor<S, M>>,
+        state: &mut Cow<'_, State<S>>,
+        Durable { term, index }: Durable,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if self.is_stale(state, term, index, state.progress.synced) {
             return;
@@ -214,10 +207,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_durable(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         src: Id,
         Durable { term, index }: Durable,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if self.is_stale(state, term, index, state.progress.claimed)
             || !state.view.chain.contains(&src)
@@ -231,7 +224,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Returns whether a sync confirmation is stale: it belongs to another epoch or a past term, or
     /// its `index` does not exceed `known`.
-    fn is_stale(&self, state: &ReplicaState<S>, term: Term, index: u64, known: u64) -> bool {
+    fn is_stale(&self, state: &State<S>, term: Term, index: u64, known: u64) -> bool {
         self.is_of_another_epoch(state, term.epoch)
             || self.is_over(state, &term) && self.keeps(Mechanism::DurableOfTerm)
             || term <= state.progress.term && index <= known
@@ -242,9 +235,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     fn advance(
         &self,
         id: Id,
-        state: &mut ReplicaState<S>,
+        state: &mut State<S>,
         term: Term,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
         record: impl FnOnce(&mut Progress),
     ) {
         if term > state.progress.term {
@@ -259,20 +252,20 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let term = state.progress.term;
         match self.successor(id, state) {
-            Some(successor) => out.send(successor, Msg::Durable(Durable { term, index: upto })),
+            Some(successor) => out.send(successor, Message::Durable(Durable { term, index: upto })),
             None => self.commit_log(id, state, upto, out),
         }
     }
 
     /// Returns whether this replica has entered a later term than `term`.
-    pub(in crate::chain) fn is_over(&self, state: &ReplicaState<S>, term: &Term) -> bool {
+    pub(in crate::chain) fn is_over(&self, state: &State<S>, term: &Term) -> bool {
         *term < state.progress.term
             && self.keeps(Mechanism::TermOrder)
             && self.keeps(Mechanism::Terms)
     }
 
     /// Returns the highest index that is synced on every member from the head to this one.
-    fn durable(&self, state: &ReplicaState<S>) -> u64 {
+    fn durable(&self, state: &State<S>) -> u64 {
         let Progress { said, synced, claimed, .. } = state.progress;
         let own = if self.keeps(Mechanism::OwnSynced) { synced } else { said };
         own.min(claimed)
@@ -283,16 +276,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn commit_log(
         &self,
         id: Id,
-        state: &mut ReplicaState<S>,
+        state: &mut State<S>,
         upto: u64,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let (epoch, first) = (state.view.epoch, state.committed + 1);
         while let Some((index, entry)) = state.window.pop(upto) {
             let op_id = entry.id;
             let outcome = self.commit(id, state, (index, entry), out);
             if self.may_acknowledge(id, state) {
-                out.send(op_id.gateway, Msg::Reply(Reply { id: op_id, outcome }));
+                out.send(op_id.gateway, Message::Reply(Reply { id: op_id, outcome }));
             }
         }
         state.save_committed(out);
@@ -300,7 +293,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if let Some(predecessor) = self.predecessor(id, state)
             && index > 0
         {
-            out.send(predecessor, Msg::Ack(Ack { epoch, index }));
+            out.send(predecessor, Message::Ack(Ack { epoch, index }));
         }
         if self.has_learner(id, state) {
             self.push_changes(state, first, out);
@@ -311,10 +304,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_ack(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         src: Id,
         Ack { epoch, index }: Ack,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if self.is_of_another_epoch(state, epoch) {
             return;
@@ -332,7 +325,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         state.save_committed(out);
         if let Some(predecessor) = self.predecessor(id, state) {
-            out.send(predecessor, Msg::Ack(Ack { epoch, index }));
+            out.send(predecessor, Message::Ack(Ack { epoch, index }));
         }
         if state.window.is_empty() {
             out.cancel_timer(Timer::Resend);
@@ -346,10 +339,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_missing(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         src: Id,
         Missing { epoch, next }: Missing,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if epoch != state.view.epoch || self.successor(id, state) != Some(src) {
             return;
@@ -357,7 +350,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         reset_silence(state);
         let index = state.committed;
         if next <= index {
-            return out.send(src, Msg::Ack(Ack { epoch, index }));
+            return out.send(src, Message::Ack(Ack { epoch, index }));
         }
         self.resend(src, state, next, out);
     }
@@ -367,18 +360,18 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn resolve_doubt(
         &self,
         id: Id,
-        state: &ReplicaState<S>,
+        state: &State<S>,
         src: Id,
         epoch: u64,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let is_in_view = state.view.chain.contains(&src) || state.view.learner() == Some(src);
         if epoch != state.view.epoch || state.view.head() != Some(id) || !is_in_view {
             return; // a removed member may have entries that were never committed
         }
         let (term, index) = (state.progress.term, state.committed);
-        out.send(src, Msg::Ack(Ack { epoch, index }));
-        out.send(src, Msg::Durable(Durable { term, index }));
+        out.send(src, Message::Ack(Ack { epoch, index }));
+        out.send(src, Message::Durable(Durable { term, index }));
     }
 
     /// Handles the resend timer: resends the uncommitted entries, asks the head for its commit
@@ -386,8 +379,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_resend(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
-        out: &mut Out<ChainActor<S, M>>,
+        state: &mut Cow<'_, State<S>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let successor = self.successor(id, state);
         if state.window.is_empty() || successor.is_none() && !state.is_in_doubt() {
@@ -399,7 +392,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let asks = state.is_in_doubt() && self.keeps(Mechanism::HeadAsked);
         if let Some(head) = state.view.head().filter(|head| *head != id && asks) {
             let epoch = state.view.epoch;
-            out.send(head, Message::CommitQuery { epoch }.encode());
+            out.send(head, Message::CommitQuery(Unsure { epoch }));
         }
         if let Some(successor) = successor
             && self.keeps(Mechanism::Retransmission)
@@ -425,9 +418,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn resend(
         &self,
         successor: Id,
-        state: &ReplicaState<S>,
+        state: &State<S>,
         next: u64,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let Progress { term, said, .. } = state.progress;
         if term.epoch != state.view.epoch {
@@ -441,31 +434,31 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             }
             bytes += entry.bytes();
             let entry = entry.clone();
-            out.send(successor, Msg::Update(Update { term, index, entry }));
+            out.send(successor, Message::Update(Update { term, index, entry }));
         }
         let index = self.durable(state);
-        out.send(successor, Msg::Durable(Durable { term, index }));
+        out.send(successor, Message::Durable(Durable { term, index }));
     }
 
     /// Reports to the coordinators that the successor, or a learner's tail, does not answer.
-    pub(super) fn report_silence(&self, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
+    pub(super) fn report_silence(&self, state: &State<S>, out: &mut Out<Actor<S, M>>) {
         if !self.keeps(Mechanism::SilenceReported) {
             return;
         }
         let epoch = state.view.epoch;
-        let silent = Msg::Views(coordinator::Msg::Report(Report::Silent { epoch }));
+        let silent = Message::Views(coordinator::Msg::Report(Report::Silent { epoch }));
         out.broadcast(&state.view.coordinators, &silent);
     }
 }
 
 /// Resets the count of unanswered resends.
-pub(super) fn reset_silence<S: Store<Key, Row>>(state: &mut Cow<'_, ReplicaState<S>>) {
+pub(super) fn reset_silence<S: Store<Key, Row>>(state: &mut Cow<'_, State<S>>) {
     if state.unheard > 0 {
         state.to_mut().unheard = 0;
     }
 }
 
-impl<S: Store<Key, Row>> ReplicaState<S> {
+impl<S: Store<Key, Row>> State<S> {
     /// Truncates the log from `index` on. Those entries were never committed.
     fn cut(&mut self, index: u64) {
         for cut in self.window.cut(index) {

@@ -27,9 +27,8 @@
 //! again. Its old `Update` is still for the next index, and its old `Durable` would let the tail
 //! commit the entry.
 
-use super::{Replica, ReplicaState, RetainedLog, Transfer, mutants};
-use crate::chain::encoding::Message;
-use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer, View};
+use super::{Replica, RetainedLog, State, Transfer, mutants};
+use crate::chain::{Actor, Key, Message, Report, Row, Timer, View};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
@@ -48,21 +47,22 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_rebootstrap(
         &self,
         id: Id,
-        state: &ReplicaState<S>,
+        state: &State<S>,
         epoch: u64,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         let is_in_view = state.view.chain.contains(&id) || state.view.learner() == Some(id);
         if epoch != state.view.epoch || is_in_view || !state.is_whole() {
             return;
         }
-        out.broadcast(&state.view.coordinators, &Message::Rebootstrap { epoch }.encode());
+        let report = Message::Views(coordinator::Msg::Report(Report::BeginAnew { epoch }));
+        out.broadcast(&state.view.coordinators, &report);
     }
 
     /// Moves the log index of a re-bootstrapped chain far beyond any index of the lost history. A
     /// member that returns from that history then asks to resume from an unknown entry, and so gets
     /// a full resync.
-    fn begin_history(&self, id: Id, state: &mut ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
+    fn begin_history(&self, id: Id, state: &mut State<S>, out: &mut Out<Actor<S, M>>) {
         if !state.view.is_begun_anew() || state.view.chain != [id] {
             return;
         }
@@ -83,10 +83,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn on_install(
         &self,
         id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         src: Id,
         Install { view }: Install<View>,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         // Also accept a coordinator of the new view as the sender, because all coordinators that
         // this replica knows may have been replaced.
@@ -151,12 +151,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Sends the uncommitted log again, since the successor may have changed.
-    pub(super) fn resend_log(
-        &self,
-        id: Id,
-        state: &ReplicaState<S>,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
+    pub(super) fn resend_log(&self, id: Id, state: &State<S>, out: &mut Out<Actor<S, M>>) {
         if state.window.is_empty() || !self.keeps(Mechanism::ResendOnInstall) {
             return;
         }
@@ -168,7 +163,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Ends the state transfer to a former learner: undoes the handover, and trims the retained
     /// log.
-    fn end_transfer(&self, state: &mut ReplicaState<S>) {
+    fn end_transfer(&self, state: &mut State<S>) {
         if state.transfer == Some(Transfer::HandedOver) && self.keeps(Mechanism::HandoverEnds) {
             state.transfer = None;
             state.store.delete(&Key::Transfer);
@@ -178,7 +173,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Deletes a bounded number of obsolete rows: log entries beyond `retain-bytes` that a former
     /// learner needed, and tombstones of this replica's own state transfer.
-    fn sweep(&self, id: Id, state: &mut ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
+    fn sweep(&self, id: Id, state: &mut State<S>, out: &mut Out<Actor<S, M>>) {
         let retains = !self.has_learner(id, state)
             && state.retained <= state.committed
             && self.exceeds_retention(state);
@@ -192,12 +187,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Sends a heartbeat to the coordinators. A member asks for a lease, which is timed from now. A
     /// replica outside the view asks for the newest view, and asks to join the chain.
-    pub(super) fn heartbeat(
-        &self,
-        id: Id,
-        state: &mut ReplicaState<S>,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
+    pub(super) fn heartbeat(&self, id: Id, state: &mut State<S>, out: &mut Out<Actor<S, M>>) {
         if state.view.coordinators.is_empty() {
             return;
         }
@@ -208,13 +198,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if !is_out || self.keeps(Mechanism::JoinsAgain) {
             out.set_timer(Timer::Heartbeat, self.timeouts.views.heartbeat.clone());
         }
-        let ask = Msg::Views(coordinator::Msg::Ask(Ask { epoch }));
+        let ask = Message::Views(coordinator::Msg::Ask(Ask { epoch }));
         if state.is_leaving() {
             return out.broadcast(&coordinators, &ask);
         }
         if is_out {
             out.broadcast(&coordinators, &ask);
-            let join = Msg::Views(coordinator::Msg::Report(Report::Join));
+            let join = Message::Views(coordinator::Msg::Report(Report::Join));
             return out.broadcast(&coordinators, &join);
         }
         let n = if is_member {
@@ -228,8 +218,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             state.lease.number()
         };
         let boot = state.lease.boot;
-        let heartbeat =
-            Msg::Views(coordinator::Msg::Heartbeat(coordinator::msg::Heartbeat { boot, n, epoch }));
+        let heartbeat = Message::Views(coordinator::Msg::Heartbeat(coordinator::msg::Heartbeat {
+            boot,
+            n,
+            epoch,
+        }));
         out.broadcast(&coordinators, &heartbeat);
     }
 
@@ -237,10 +230,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// restart.
     pub(super) fn on_lease(
         &self,
-        state: &mut Cow<'_, ReplicaState<S>>,
+        state: &mut Cow<'_, State<S>>,
         src: Id,
         coordinator::msg::Lease { boot, n }: coordinator::msg::Lease,
-        out: &mut Out<ChainActor<S, M>>,
+        out: &mut Out<Actor<S, M>>,
     ) {
         if boot != state.lease.boot && self.keeps(Mechanism::BootCheck)
             || !state.view.coordinators.contains(&src)
@@ -258,21 +251,21 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Returns whether this replica may answer reads: it holds a lease, or the chain has no
     /// coordinators and so needs no leases.
-    pub(super) fn may_read(&self, state: &ReplicaState<S>) -> bool {
+    pub(super) fn may_read(&self, state: &State<S>) -> bool {
         state.view.coordinators.is_empty() || state.lease.is_live()
     }
 
     /// Returns whether this replica may acknowledge writes. A sole member needs a lease, or it
     /// could keep acknowledging writes after the chain was re-bootstrapped elsewhere. A withheld
     /// reply is like a lost message.
-    pub(super) fn may_acknowledge(&self, id: Id, state: &ReplicaState<S>) -> bool {
+    pub(super) fn may_acknowledge(&self, id: Id, state: &State<S>) -> bool {
         !self.alone_with_lease
             || !self.keeps(Mechanism::AloneWithLease)
             || !state.view.is_alone(id)
             || self.may_read(state)
     }
 
-    pub(super) fn set_lapse(&self, slot: u8, out: &mut Out<ChainActor<S, M>>) {
+    pub(super) fn set_lapse(&self, slot: u8, out: &mut Out<Actor<S, M>>) {
         let coordinator::Timeouts { lease, grant, .. } = self.timeouts.views;
         let lease = if self.keeps(Mechanism::LeaseShorter) { lease } else { grant };
         out.set_timer(Timer::Lapse(slot), lease..lease);

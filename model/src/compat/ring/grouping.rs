@@ -77,7 +77,13 @@ impl<S> From<ActorState<S>> for GroupingState<S> {
     }
 }
 
-impl<S: Store<Key, Row>, M: Mechanisms> Adapter<S> for Grouping<S, M> {}
+impl<S: Store<Key, Row>, M: Mechanisms> Adapter for Grouping<S, M> {
+    type Real = Actor<S, M>;
+
+    fn stopped() -> GroupingState<S> {
+        ActorState::Stopped.into()
+    }
+}
 
 impl<S: Store<Key, Row>, M: Mechanisms> Release for Grouping<S, M> {
     fn leaves_at_once(&self, _: Id, _: Id, msg: &Packet<Msg>) -> bool {

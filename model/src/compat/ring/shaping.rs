@@ -10,6 +10,7 @@ use crate::extension::{Extension, Packet};
 use crate::ring::{ActorState, Message, Timer};
 use crate::shaping::link::ballot_end;
 use crate::shaping::ring::RingShaper;
+use crate::shaping::shaper::Shaper;
 use crate::shaping::{Incoming, Network, Shaping};
 use regroup::HeldPromises;
 use stateright::actor::{Envelope, Id};
@@ -22,7 +23,7 @@ type Held = Incoming<Packet<Msg>>;
 #[derive(Debug, Default)]
 pub struct RingShaping {
     promises: HeldPromises,
-    shaper: RingShaper,
+    shaper: RingShaper<Incoming<Message>>,
 }
 
 impl<S> Shaping<GroupingState<S>, Packet<Msg>, Timer> for RingShaping {
@@ -38,20 +39,23 @@ impl<S> Shaping<GroupingState<S>, Packet<Msg>, Timer> for RingShaping {
         {
             return self.promises.hold(&state.ring, sent, network.farthest(), now);
         }
-        let msg = match Message::try_from(*sent.msg) {
-            Ok(msg) => Box::new(msg),
-            Err(other) => return Some(Box::new(Packet::Extension(other))),
-        };
-        released(*self.shaper.admit(
-            Envelope { src: sent.src, dst: sent.dst, msg },
-            network,
-            now,
-        )?)
+        let Envelope { src, dst, msg } = sent;
+        let mut admit =
+            |msg| self.shaper.admit(Envelope { src, dst, msg: Box::new(msg) }, network, now);
+        match Message::try_from(*msg) {
+            // A write that has to wait leaves its group.
+            Ok(Message::InvokeKeys(mut invokes)) => {
+                invokes.retain(|invoke| admit(Message::Invoke(invoke.clone())).is_some());
+                released(Message::InvokeKeys(invokes))
+            }
+            Ok(msg) => released(*admit(msg)?.msg),
+            Err(other) => Some(Box::new(Packet::Extension(other))),
+        }
     }
 
     fn on_send(&mut self, Envelope { src, dst, msg }: Envelope<&Packet<Msg>>, now: Duration) {
         if let Ok(msg) = &Message::try_from(msg.clone()) {
-            Shaping::<ActorState<S>, _, _>::on_send(
+            Shaper::<ActorState<S>, _, _, _>::on_send(
                 &mut self.shaper,
                 Envelope { src, dst, msg },
                 now,
@@ -72,7 +76,7 @@ impl<S> Shaping<GroupingState<S>, Packet<Msg>, Timer> for RingShaping {
     }
 
     fn due(&self) -> Option<Duration> {
-        let writes = Shaping::<ActorState<S>, _, _>::due(&self.shaper);
+        let writes = Shaper::<ActorState<S>, _, _, _>::due(&self.shaper);
         writes.into_iter().chain(self.promises.due()).min()
     }
 

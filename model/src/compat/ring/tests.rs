@@ -1,15 +1,16 @@
 use super::grouping::{Grouping, Single};
 use super::*;
+use crate::compat::adapter::pass_on;
 use crate::extension::{Extension, Packet};
 use crate::kv::Op;
 use crate::ring::gateway::groups::tests::{self as real, CLIENT, Disk, GATEWAY, ballot, id};
 use crate::ring::group::KeyPrepare;
 use crate::ring::msg::{Behind, Invoke, Refuse};
 use crate::ring::place::position;
-use crate::ring::{Content, Memory, MemoryRule};
+use crate::ring::{Content, Memory, MemoryRule, Message};
 use crate::session::Sessions;
 use crate::tests::Solo;
-use stateright::actor::Actor as _;
+use stateright::actor::{Actor as _, Command};
 
 fn released(lone: real::Lone) -> Solo<RingActor<Disk>> {
     Solo::start(lone.actor.into(), lone.id.into(), lone.disk.unwrap())

@@ -1,17 +1,19 @@
 use super::*;
 use crate::chain::msg::{Changes, Invoke, Rows, Update};
-use crate::chain::{ChainActor, Cursor, Entry, Gateway, Nested, Reads, Replica, Row, Term};
+use crate::chain::{Actor, Cursor, Entry, Gateway, Nested, Reads, Replica, Row, Term};
 use crate::chain::{Timeouts, Transfer, View};
 use crate::coordinator::Coordinator;
 use crate::kv::{Op, OpId};
+use crate::shaping::Incoming;
 use crate::shaping::link::tests::ms;
 use crate::store::{MapStore, Store};
 use crate::tests::Solo;
 
 type Disk = MapStore<Key, Row>;
-type State = ChainState<Disk>;
+type State = ActorState<Disk>;
+type Tested = ChainShaper<Incoming<Message>>;
 
-const LINKS: [u64; 4] = [10, 20, 50, 30];
+pub const LINKS: [u64; 4] = [10, 20, 50, 30];
 const TERM: Term = Term { epoch: 5, boot: 1, last: 0 };
 
 /// Returns the chain of the replicas 0 to 2, with the learner 3.
@@ -25,61 +27,61 @@ fn write(bytes: usize) -> Entry {
 }
 
 /// Returns a replica with an uncommitted entry of this size.
-fn replica(bytes: usize, change: impl FnOnce(&mut ReplicaState<Disk>)) -> State {
+pub fn replica(bytes: usize, change: impl FnOnce(&mut replica::State<Disk>)) -> State {
     let mut store = Disk::default();
     Replica::init(&mut store, view());
     store.put(Key::Log(1), Row::Entry(write(bytes)));
     store.put(Key::Term, Row::Term(TERM));
-    let actor = ChainActor::Replica(Replica::new(Timeouts::default()));
-    let ChainState::Replica(mut state) = Solo::start(actor, 1, store).state else { panic!() };
+    let actor = Actor::Replica(Replica::new(Timeouts::default()));
+    let ActorState::Replica(mut state) = Solo::start(actor, 1, store).state else { panic!() };
     change(&mut state);
-    ChainState::Replica(state)
+    ActorState::Replica(state)
 }
 
 fn key(name: &str) -> Key {
     Key::Data(name.into())
 }
 
-fn learner(after: &str, committed: u64) -> State {
+pub fn learner(after: &str, committed: u64) -> State {
     let transfer = Some(Transfer::Learning { since: 5, place: Cursor::After(Some(key(after))) });
     replica(0, |it| (it.transfer, it.committed) = (transfer, committed))
 }
 
-fn row(bytes: usize) -> Vec<(Key, Row)> {
+pub fn row(bytes: usize) -> Vec<(Key, Row)> {
     vec![(key("zz"), Row::Data { index: 1, value: vec![0; bytes].into() })]
 }
 
-fn page(after: &str, committed: u64) -> Rows {
+pub fn page(after: &str, committed: u64) -> Rows {
     Rows { since: 5, after: Some(key(after)), rows: row(3), last: false, committed }
 }
 
-fn changes(since: u64, from: u64, count: usize) -> Msg {
-    Msg::Changes(Changes { since, from, changes: vec![row(3); count] })
+fn changes(since: u64, from: u64, count: usize) -> Message {
+    Message::Changes(Changes { since, from, changes: vec![row(3); count] })
 }
 
-fn update(index: u64, bytes: usize) -> Msg {
-    Msg::Update(Update { term: TERM, index, entry: write(bytes) })
+fn update(index: u64, bytes: usize) -> Message {
+    Message::Update(Update { term: TERM, index, entry: write(bytes) })
 }
 
-fn fetch(since: u64, after: &str) -> Msg {
-    Msg::Fetch(Fetch { since, after: Some(key(after)) })
+fn fetch(since: u64, after: &str) -> Message {
+    Message::Fetch(Fetch { since, after: Some(key(after)) })
 }
 
-fn incoming(msg: Msg) -> Incoming<Msg> {
+fn incoming(msg: Message) -> Incoming<Message> {
     Envelope { src: 3.into(), dst: 2.into(), msg: Box::new(msg) }
 }
 
-impl ChainShaping {
-    fn passes(&mut self, state: &State, msg: Msg) -> bool {
+impl Tested {
+    fn passes(&mut self, state: &State, msg: Message) -> bool {
         self.hold(state, incoming(msg), &LINKS, ms(100)).is_some()
     }
 
-    fn sends(&mut self, msg: &Msg) {
+    fn sends(&mut self, msg: &Message) {
         let sent = Envelope { src: 2.into(), dst: 3.into(), msg };
-        Shaping::<State, _, _>::on_send(self, sent, ms(100));
+        Shaper::<State, _, _, _>::on_send(self, sent, ms(100));
     }
 
-    fn released(&mut self, state: &State) -> Vec<Msg> {
+    fn released(&mut self, state: &State) -> Vec<Message> {
         let states = |id| (id == Id::from(2)).then_some(state);
         std::iter::from_fn(|| Some(*self.release(&states, &LINKS, ms(101))?.msg)).collect()
     }
@@ -102,7 +104,7 @@ fn a_resend_waits_for_the_rest_of_the_chain_until_the_successor_is_silent() {
         (3, 2000, 0, None),
     ] {
         let state = replica(bytes, |it| it.unheard = unheard);
-        assert_eq!(ChainShaping::default().wait(id, &state, Timer::Resend, 7), wait);
+        assert_eq!(Tested::new(None).wait(id, &state, Timer::Resend, 7), wait);
     }
 }
 
@@ -121,10 +123,6 @@ impl Network for Queued {
     fn farthest(&self) -> Duration {
         LINKS.farthest()
     }
-
-    fn reads_ahead(&self) -> bool {
-        LINKS.reads_ahead()
-    }
 }
 
 #[test]
@@ -134,22 +132,24 @@ fn a_retry_waits_for_the_whole_path_of_its_request() {
         let mut store = Disk::default();
         Gateway::init(&mut store);
         let gateway = Gateway::new(6.into(), None, view(), Timeouts::default());
-        let mut gateway = Solo::start(ChainActor::Gateway(gateway), 5, store);
+        let mut gateway = Solo::start(Actor::Gateway(gateway), 5, store);
         let invoke = Invoke { id: write(0).id, key: "k".into(), op, reads: Reads::Any };
-        gateway.hears(6, Msg::Invoke(invoke));
-        assert_eq!(ChainShaping::default().wait(5, &gateway.state, Timer::Retry(0), 7), Some(wait));
-        let ChainState::Gateway(state) = &gateway.state else { unreachable!() };
+        gateway.hears(6, Message::Invoke(invoke));
+        assert_eq!(Tested::new(None).wait(5, &gateway.state, Timer::Retry(0), 7), Some(wait));
+        let ActorState::Gateway(state) = &gateway.state else { unreachable!() };
         assert_eq!(reply_time(state, 0, &Queued(ms(500))), Some(ms(behind_queue)));
     }
 }
 
 #[test]
 fn nothing_waits_after_a_new_view_and_no_lease_ever() {
-    let (mut this, state) = (ChainShaping::default(), learner("a", 0));
+    let (mut this, state) = (Tested::new(None), learner("a", 0));
     assert_eq!(this.wait(3, &state, Timer::Lapse(0), 0), None);
     assert_eq!(this.postpone((3.into(), &state), Timer::Learn, ms(1)..ms(1), &LINKS, ms(1)), None);
     for (epoch, waits) in [(5, [Some(90); 2]), (6, [None, Some(90)])] {
-        assert!(this.passes(&state, Msg::Redirect(Redirect { view: View { epoch, ..view() } })));
+        assert!(
+            this.passes(&state, Message::Redirect(Redirect { view: View { epoch, ..view() } }))
+        );
         assert_eq!([399, 400].map(|start| this.wait(3, &state, Timer::Learn, start)), waits);
     }
 }
@@ -158,14 +158,14 @@ fn nothing_waits_after_a_new_view_and_no_lease_ever() {
 fn a_ballot_that_has_begun_gets_three_round_trips() {
     let (mut store, drive) = (Nested(Disk::default()), Timer::Views(coordinator::Timer::Drive));
     Coordinator::init(&mut store, view().decided_by(vec![8.into(), 2.into()]));
-    let actor = ChainActor::Coordinator(Coordinator::new(vec![], Default::default()));
+    let actor = Actor::Coordinator(Coordinator::new(vec![], Default::default()));
     let mut this = Solo::start(actor, 8, store.0);
-    let wait = |state: &State| ChainShaping::default().wait(8, state, drive, 7);
+    let wait = |state: &State| Tested::new(None).wait(8, state, drive, 7);
     this.fires(Timer::Views(coordinator::Timer::Suspect(1.into())));
     assert_eq!(wait(&this.state), None);
     this.fires(drive);
     assert_eq!(wait(&this.state), Some(100));
-    let ChainState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
+    let ActorState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
     state.accepted = state.proposal.take().map(|proposal| (proposal.ballot, view()));
     assert_eq!(wait(&this.state), Some(100));
 }
@@ -173,13 +173,13 @@ fn a_ballot_that_has_begun_gets_three_round_trips() {
 #[test]
 fn a_tail_gets_no_request_for_what_is_on_its_way() {
     let tail = replica(0, |_| ());
-    let caught = |upto| Msg::Caught(Caught { since: 5, upto, done: false });
+    let caught = |upto| Message::Caught(Caught { since: 5, upto, done: false });
     for without in [None, Some(Rule::PagesOnce)] {
-        let mut this = ChainShaping::new(without);
+        let mut this = Tested::new(without);
         this.sends(&changes(4, 8, 1));
         assert!(this.passes(&tail, caught(7)) && this.passes(&tail, fetch(5, "a")));
         this.sends(&changes(5, 8, 1));
-        this.sends(&Msg::Rows(page("a", 0)));
+        this.sends(&Message::Rows(page("a", 0)));
         assert!(this.passes(&tail, fetch(4, "a")));
         let copies = [caught(7), fetch(5, "a")].map(|msg| this.passes(&tail, msg));
         assert_eq!(copies, [without.is_some(); 2]);
@@ -189,22 +189,25 @@ fn a_tail_gets_no_request_for_what_is_on_its_way() {
 }
 
 #[test]
-fn a_tail_reads_ahead_while_there_are_rows_and_room() {
-    let (mut this, tail) = (ChainShaping::default(), replica(0, |_| ()));
-    for (last, bytes, due) in [(true, 0, None), (false, 1 << 18, None), (false, 0, Some(ms(102)))] {
-        this.sends(&Msg::Rows(Rows { last, rows: row(bytes), ..page("a", 0) }));
-        assert_eq!((Shaping::<State, _, _>::due(&this), this.released(&tail)), (due, vec![]));
+fn a_tail_reads_ahead_after_a_pause_while_the_link_has_room() {
+    let mut this = Tested::new(None);
+    let tail = replica(0, |_| ());
+    let next = Message::ReadAhead(Fetch { since: 5, after: Some(key("zz")) });
+    for (bytes, due) in [(1 << 18, None), (0, Some(ms(102)))] {
+        this.sends(&Message::Rows(Rows { rows: row(bytes), ..page("a", 0) }));
+        assert_eq!(Shaper::<State, _, _, _>::due(&this), None, "a page replaces the next one");
+        assert!(!this.passes(&tail, next.clone()));
+        assert_eq!((Shaper::<State, _, _, _>::due(&this), this.released(&tail)), (due, vec![]));
     }
-    assert_eq!(this.clone().release(&|_| Some(&tail), &[0; 0], ms(102)), None);
-    for next in [Some(incoming(fetch(5, "zz"))), None] {
+    for next in [Some(incoming(next)), None] {
         assert_eq!(this.release(&|_| Some(&tail), &LINKS, ms(102)), next);
     }
-    assert_eq!([Msg::Rows(page("a", 0)), changes(5, 1, 2)].map(|it| bytes(&it)), [69, 138]);
+    assert_eq!([Message::Rows(page("a", 0)), changes(5, 1, 2)].map(|it| bytes(&it)), [69, 138]);
 }
 
 #[test]
 fn only_the_first_copy_of_a_large_update_waits_behind_a_gap() {
-    let mut this = ChainShaping::default();
+    let mut this = Tested::new(None);
     let at = |said| replica(0, |it| (it.progress.said, it.early) = (said, 9));
     assert!(this.passes(&replica(0, |it| it.view.epoch = 6), update(5, 8193)));
     assert!(this.passes(&replica(0, |it| it.progress.term.boot = 0), update(5, 8193)));
@@ -213,7 +216,7 @@ fn only_the_first_copy_of_a_large_update_waits_behind_a_gap() {
     assert_eq!(passed, [true, true, false, false, true]);
     assert!(this.released(&at(3)).is_empty() && this.released(&at(4)) == [update(5, 8193)]);
     for (bytes, kept) in [(8193, 128), (8 << 20, 2)] {
-        let (mut this, state) = (ChainShaping::default(), at(0));
+        let (mut this, state) = (Tested::new(None), at(0));
         assert_eq!(
             (2..kept + 4).find(|it| this.passes(&state, update(*it, bytes))),
             Some(kept + 2)
@@ -223,7 +226,7 @@ fn only_the_first_copy_of_a_large_update_waits_behind_a_gap() {
 
 #[test]
 fn a_replica_is_shown_each_gap_once() {
-    let (mut this, at) = (ChainShaping::default(), |said| replica(0, |it| it.progress.said = said));
+    let (mut this, at) = (Tested::new(None), |said| replica(0, |it| it.progress.said = said));
     assert_eq!([5, 7].map(|index| this.passes(&at(3), update(index, 8193))), [true, false]);
     let next = [3, 4, 5, 5, 6, 7].map(|said| {
         let state = at(said);
@@ -234,25 +237,25 @@ fn a_replica_is_shown_each_gap_once() {
 }
 
 #[test]
-fn a_learner_gets_pages_in_order_and_none_that_is_older_than_it() {
-    let (mut this, rows) = (ChainShaping::default(), |after, at| Msg::Rows(page(after, at)));
-    let other = Msg::Rows(Rows { since: 4, ..page("c", 0) });
-    let pages = [other, rows("a", 0), rows("b", 7), rows("b", 6), rows("c", 6), rows("c", 7)];
-    let passed = pages.map(|msg| this.passes(&learner("b", 7), msg));
-    assert_eq!(passed, [true, true, true, false, false, false]);
+fn a_learner_gets_pages_in_order() {
+    let mut this = Tested::new(None);
+    let rows = |after| Message::Rows(page(after, 7));
+    let other = Message::Rows(Rows { since: 4, ..page("c", 0) });
+    let pages = [other, rows("a"), rows("b"), rows("c")];
+    assert_eq!(pages.map(|msg| this.passes(&learner("b", 7), msg)), [true, true, true, false]);
     assert_eq!(this.released(&learner("b", 7)), []);
-    assert_eq!(this.released(&learner("c", 7)), [rows("c", 7)]);
-    assert!(ChainShaping::new(Some(Rule::FreshPages)).passes(&learner("b", 7), rows("b", 6)));
+    assert_eq!(this.released(&learner("c", 7)), [rows("c")]);
 }
 
 #[test]
 fn changes_wait_for_a_page_that_is_as_new() {
-    let (mut this, state) = (ChainShaping::default(), learner("b", 7));
-    assert!(this.passes(&state, Msg::Rows(page("b", 9))));
+    let (mut this, state) = (Tested::new(None), learner("b", 7));
+    assert!(this.passes(&state, Message::Rows(page("b", 9))));
+    assert!(this.passes(&state, Message::Rows(page("a", 10))), "the learner takes no old page");
     let sent = [(6, 8, 3), (5, 7, 3), (5, 8, 2), (5, 8, 3), (5, 8, 3)];
     let passed = sent.map(|(since, from, count)| this.passes(&state, changes(since, from, count)));
     assert_eq!((passed, this.released(&state)), ([true, true, true, false, false], vec![]));
-    assert!(this.passes(&state, Msg::Rows(page("b", 10))));
+    assert!(this.passes(&state, Message::Rows(page("b", 10))));
     assert_eq!(this.released(&state), [changes(5, 8, 3)]);
-    assert!(ChainShaping::new(Some(Rule::ChangesWait)).passes(&state, changes(5, 8, 3)));
+    assert!(Tested::new(Some(Rule::ChangesWait)).passes(&state, changes(5, 8, 3)));
 }

@@ -4,14 +4,16 @@ use crate::coordinator::Coordinator;
 use crate::kv::{Op, OpId};
 use crate::ring::gateway::groups::tests as fixtures;
 use crate::ring::group::KeyPrepare;
-use crate::ring::msg::{Fetch, Rows};
+use crate::ring::msg::{Accept, Fetch, Invoke, Prepare, Rows};
 use crate::ring::{self, Actor, Ballot, Content, Copied, Gateway, Nested, Ring, Span, View};
+use crate::shaping::Incoming;
 use crate::shaping::link::tests::ms;
 use crate::store::MapStore;
 use crate::tests::Solo;
 
 type Disk = MapStore<ring::Key, ring::Row>;
 type State = ActorState<Disk>;
+type Tested = RingShaper<Incoming<Message>>;
 
 const FAR: [u64; 4] = [40; 4];
 const OWN: usize = 4;
@@ -46,7 +48,7 @@ fn gateway() -> State {
     gateway.state
 }
 
-impl RingShaper {
+impl Tested {
     fn passes(&mut self, msg: Message, round_trip: u64, now: u64) -> bool {
         let sent = Envelope { src: 0.into(), dst: OWN.into(), msg: Box::new(msg) };
         self.hold(&gateway(), sent, &[round_trip; 4], ms(now)).is_some()
@@ -55,7 +57,7 @@ impl RingShaper {
     /// Returns whether a message is released, and when the next may be.
     fn releases(&mut self, now: u64) -> (bool, Option<Duration>) {
         let released = self.release(&|_| None::<&State>, &FAR, ms(now));
-        (released.is_some(), Shaping::<State, _, _>::due(self))
+        (released.is_some(), Shaper::<State, _, _, _>::due(self))
     }
 
     fn until(&mut self, state: &State, timer: Timer, round_trip: u64) -> Option<u128> {
@@ -68,7 +70,7 @@ impl RingShaper {
 
 #[test]
 fn a_write_waits_for_a_distant_rivals_accept_but_not_for_ever() {
-    let mut this = RingShaper::default();
+    let mut this = Tested::default();
     assert!(this.passes(rivals_prepare(1), 4, 0) && this.passes(invoke(Op::Delete), 40, 0));
     assert!(this.passes(rivals_prepare(1), 5, 0) && this.passes(invoke(Op::Get), 40, 0));
     assert!(!this.passes(invoke(Op::Delete), 40, 0));
@@ -86,7 +88,7 @@ fn a_write_waits_for_a_distant_rivals_accept_but_not_for_ever() {
 
 #[test]
 fn resends_and_backoff_follow_the_round_trip() {
-    let (mut this, state) = (RingShaper::default(), gateway());
+    let (mut this, state) = (Tested::default(), gateway());
     assert_eq!(this.until(&state, Timer::Resend(0), 80), Some(300));
     assert_eq!(this.until(&state, Timer::Forget, 80), None);
     assert!(!may_postpone_in_ring(Timer::Forget));
@@ -105,7 +107,7 @@ fn a_coordinators_ballot_follows_the_round_trip() {
     let ActorState::Coordinator(it) = &mut state else { panic!("it has a store") };
     it.accepted = Some((coordinator::Ballot { round: 1, proposer: 3.into() }, view()));
     let drive = Timer::Views(coordinator::Timer::Drive);
-    assert_eq!(RingShaper::default().until(&state, drive, 80), Some(241));
+    assert_eq!(Tested::default().until(&state, drive, 80), Some(241));
 }
 
 #[test]
@@ -118,7 +120,7 @@ fn an_absent_key_waits_longer_for_a_replica_that_is_neither_late_nor_slow() {
         gateway.hears(replica, single.clone());
     }
     for slow in [single, fixtures::promises(vec![promise], true)] {
-        let mut this = RingShaper::default();
+        let mut this = Tested::default();
         assert_eq!(this.until(&gateway.state, Timer::Resend(0), 1), Some(200));
         let sent = Envelope { src: 2.into(), dst: OWN.into(), msg: Box::new(slow) };
         assert!(this.hold(&gateway.state, sent, &[1; 4], ms(1100)).is_some());
@@ -126,7 +128,7 @@ fn an_absent_key_waits_longer_for_a_replica_that_is_neither_late_nor_slow() {
     }
     let ActorState::Gateway(state) = &mut gateway.state else { panic!("it has a store") };
     state.late.insert(2.into());
-    assert_eq!(RingShaper::default().until(&gateway.state, Timer::Resend(0), 1), None);
+    assert_eq!(Tested::default().until(&gateway.state, Timer::Resend(0), 1), None);
 }
 
 #[test]
@@ -139,20 +141,20 @@ fn an_absent_key_waits_no_longer_for_a_replica_that_fetches_its_range() {
     gateway.hears(0, Message::Promise(promise.clone()));
     for (replica, until) in [(1, Some(200)), (2, None)] {
         gateway.hears(replica, Message::Promise(promise.clone()));
-        assert_eq!(RingShaper::default().until(&gateway.state, Timer::Resend(0), 1), until);
+        assert_eq!(Tested::default().until(&gateway.state, Timer::Resend(0), 1), until);
     }
 }
 
 #[test]
 fn a_page_is_not_fetched_again_while_it_is_on_its_way() {
-    let (mut this, span) = (RingShaper::default(), |upto| Span { from: 0, upto });
+    let (mut this, span) = (Tested::default(), |upto| Span { from: 0, upto });
     for (epoch, upto) in [(1, 8), (2, 8), (2, 9)] {
         let content = Content { value: Some(vec![0; 4750].into()), ..Content::default() };
         let (accepted, voted, floors) = Default::default();
         let rows = vec![Copied { key: vec![0; 250].into(), accepted, voted, content }];
         let page = Rows { epoch, span: span(upto), after: None, rows, more: true, floors };
         let sent = Envelope { src: OWN.into(), dst: 0.into(), msg: &Message::Rows(page) };
-        Shaping::<State, _, _>::on_send(&mut this, sent, ms(0));
+        Shaper::<State, _, _, _>::on_send(&mut this, sent, ms(0));
     }
     let passed = [(1, 8, 0), (2, 7, 0), (2, 8, 139), (2, 8, 140)].map(|(epoch, upto, now)| {
         this.passes(Message::Fetch(Fetch { epoch, span: span(upto), after: None }), 40, now)
@@ -161,21 +163,19 @@ fn a_page_is_not_fetched_again_while_it_is_on_its_way() {
 }
 
 #[test]
-fn a_write_leaves_its_group_to_wait_for_a_distant_rival() {
+fn a_key_stays_out_of_groups_while_a_distant_rival_writes_it() {
     let prepare = Prepare { id: id(), key: "x".into(), ballot: ballot(3, 1) };
-    let (key, content) = ("x".into(), Content::default());
-    let accept = Accept { id: id(), key, ballot: ballot(3, 1), content, rider: None };
-    for (round_trip, left) in [(4, 2), (5, 1)] {
-        let mut this = RingShaper::default();
-        let mut keys_passed = |msg: Message, round_trip, now| {
-            let sent = Envelope { src: 0.into(), dst: OWN.into(), msg: Box::new(msg) };
-            let passed = this.hold(&gateway(), sent, &[round_trip; 4], ms(now));
-            passed.unwrap().singles_with(|_| Content::default()).len()
-        };
+    let content = Content::default();
+    let accept = Accept { id: id(), key: "x".into(), ballot: ballot(3, 1), content, rider: None };
+    for (round_trip, waits) in [(4, false), (5, true)] {
+        let mut this = Tested::default();
+        let may_delay =
+            |this: &Tested, key: &str| this.rivals.may_delay(&key.into(), OWN.into(), &FAR);
         let prepares = vec![KeyPrepare { prepare: prepare.clone(), known: None }];
-        keys_passed(Message::PrepareKeys(prepares), round_trip, 0);
-        assert_eq!(keys_passed(fixtures::invokes(), 40, 0), left);
-        keys_passed(Message::AcceptKeys(vec![accept.clone()]), round_trip, 5);
-        assert_eq!(this.releases(5), (left == 1, None));
+        assert!(this.passes(Message::PrepareKeys(prepares), round_trip, 0));
+        assert_eq!(["x", "y"].map(|key| may_delay(&this, key)), [waits, false]);
+        assert!(this.passes(fixtures::invokes(), 40, 0), "a group is not taken apart");
+        assert!(this.passes(Message::AcceptKeys(vec![accept.clone()]), round_trip, 5));
+        assert!(!may_delay(&this, "x"));
     }
 }

@@ -1,7 +1,7 @@
 //! State machine replication (Schneider, "Implementing Fault-Tolerant Services Using the State
 //! Machine Approach", Computing Surveys 1990): equal prefixes of one history have equal effects.
 
-use crate::chain::world::{Member, SystemAccess, World, chain, holds, teachings};
+use crate::chain::access::{Member, SystemAccess, World, chain, holds, teachings};
 use crate::claim::Claim;
 use chainring_model::chain::Cursor;
 use chainring_model::kv::Table;

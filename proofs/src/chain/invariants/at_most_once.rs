@@ -1,7 +1,7 @@
 //! Exactly-once semantics, Lee et al., "Implementing Linearizability at Large Scale and Low
 //! Latency" (RIFL), SOSP '15.
 
-use crate::chain::world::{Member, World, holds, members};
+use crate::chain::access::{Member, World, holds, members};
 use crate::claim::Claim;
 use stateright::Property;
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
 //! A replica's uncommitted log must stay bounded, because memory and disk are finite.
 
-use crate::chain::world::{World, members};
+use crate::chain::access::{World, members};
 use crate::claim::Claim;
-use chainring_model::chain::ChainActor;
+use chainring_model::chain::Actor;
 use stateright::Property;
 
 /// Checks that no replica has more uncommitted log entries than its configured maximum.
@@ -10,8 +10,8 @@ pub fn bounded<W: World>() -> Property<W> {
     Claim::Bounded.always(|world, state| {
         members(W::system(state)).iter().all(|member| {
             match &world.actors()[usize::from(member.id)] {
-                ChainActor::Replica(replica) => member.log.len() <= replica.window_bound(),
-                ChainActor::Gateway(_) | ChainActor::Coordinator(_) | ChainActor::Script(_) => true,
+                Actor::Replica(replica) => member.log.len() <= replica.window_bound(),
+                _ => true,
             }
         })
     })

@@ -4,9 +4,9 @@
 //! never return. [`held`](super::held()) checks that every member has an update; this checks that
 //! there are enough members. Models that lose disks permanently omit it.
 
-use crate::chain::world::{SystemAccess, World, chain, newest};
+use crate::chain::access::{SystemAccess, World, chain, newest};
 use crate::claim::Claim;
-use chainring_model::chain::ChainActor;
+use chainring_model::chain::Actor;
 use stateright::Property;
 
 /// Checks that enough members of the newest chain have applied or logged each acknowledged update.
@@ -18,8 +18,8 @@ pub fn copies<W: World>() -> Property<W> {
         let system = W::system(state);
         let Some(newest) = newest(system) else { return true };
         let kept = world.actors().iter().find_map(|actor| match actor {
-            ChainActor::Replica(replica) => Some(replica.copies_bound()),
-            ChainActor::Gateway(_) | ChainActor::Coordinator(_) | ChainActor::Script(_) => None,
+            Actor::Replica(replica) => Some(replica.copies_bound()),
+            _ => None,
         });
         let (kept, regrown) = (kept.unwrap_or(1), system.history().decisions().regrown());
         let enough = newest.enough(kept).max(kept.min(regrown));

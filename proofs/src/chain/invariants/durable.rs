@@ -1,10 +1,10 @@
 //! Persist, then send: an actor acts only on state that it has saved.
 
-use crate::chain::world::{ProofActor, ProofStore, SystemAccess, World, member};
+use crate::chain::access::{ProofActor, ProofStore, SystemAccess, World, member};
 use crate::checker::memo::Remembered;
 use crate::checker::state::Mind;
 use crate::claim::Claim;
-use chainring_model::chain::{ChainState, Key, Row};
+use chainring_model::chain::{ActorState, Key, Row};
 use chainring_model::coordinator;
 use chainring_model::store::Store;
 use stateright::Property;
@@ -28,11 +28,10 @@ pub fn durable<W: World>() -> Property<W> {
 static IS_DURABLE: Remembered<Mind<ProofActor>, bool> =
     Remembered::new(|(id, actor, saved)| is_durable(id, &actor, saved.as_deref()));
 
-fn is_durable(id: Id, actor: &ChainState<ProofStore>, saved: Option<&ProofStore>) -> bool {
+fn is_durable(id: Id, actor: &ActorState<ProofStore>, saved: Option<&ProofStore>) -> bool {
     match actor {
-        ChainState::Stopped | ChainState::Script(_) => true,
-        ChainState::Gateway(gateway) => saved == Some(&gateway.store),
-        ChainState::Coordinator(coordinator) => {
+        ActorState::Gateway(gateway) => saved == Some(&gateway.store),
+        ActorState::Coordinator(coordinator) => {
             let vote = coordinator.promised.map(|promised| {
                 let accepted = coordinator.accepted.clone();
                 Row::Views(coordinator::Row::Vote { promised, accepted })
@@ -43,7 +42,7 @@ fn is_durable(id: Id, actor: &ChainState<ProofStore>, saved: Option<&ProofStore>
                 && row(coordinator::Key::Vote) == vote
                 && row(coordinator::Key::Decided) == Some(decided)
         }
-        ChainState::Replica(replica) => {
+        ActorState::Replica(replica) => {
             let Some(member) = saved.and_then(|saved| member(id, saved)) else { return false };
             let is_head = replica.view.head() == Some(member.id);
             saved == Some(&replica.store)
@@ -54,5 +53,6 @@ fn is_durable(id: Id, actor: &ChainState<ProofStore>, saved: Option<&ProofStore>
                 && member.transfer == replica.transfer
                 && replica.window.iter().eq(member.log.iter().map(|(i, entry)| (*i, entry)))
         }
+        _ => true,
     }
 }

@@ -1,7 +1,7 @@
 //! van Renesse & Guerraoui, "Replication Techniques for Availability" (2010), section 5: a
 //! superseded configuration never becomes active again.
 
-use crate::chain::world::{SystemAccess, World};
+use crate::chain::access::{SystemAccess, World};
 use crate::claim::Claim;
 use stateright::Property;
 

@@ -1,11 +1,11 @@
 //! van Renesse & Schneider, OSDI '04, section 3: the head computes an update once, and passes on
 //! the result. The result is valid only after the entries from which it was computed.
 
-use crate::chain::world::{Member, SystemAccess, World, members};
+use crate::chain::access::{Member, SystemAccess, World, members};
 use crate::checker::intern::{QuickMap, fingerprint};
 use crate::claim::of_batches::ON_PREFIX;
 use crate::machine::{self, Snapshot};
-use chainring_model::chain::{ChainActor, Entry};
+use chainring_model::chain::{Actor, Entry};
 use stateright::Property;
 use std::cell::RefCell;
 
@@ -30,7 +30,7 @@ fn is_valid_cached(world: &impl World, system: &impl SystemAccess, member: &Memb
     }
     let store = system.stores().nth(member.id.into()).flatten().map_or(0, |store| store.digest());
     let key = world.actors().iter().fold(store, |key, actor| {
-        let ChainActor::Script(script) = actor else { return key };
+        let Actor::Script(script) = actor else { return key };
         fingerprint((key, script.gateway, &script.lanes))
     });
     CACHE.with_borrow_mut(|known| {
@@ -56,7 +56,7 @@ fn is_valid(world: &impl World, member: &Member) -> bool {
 fn is_executed(world: &impl World, index: u64, entry: &Entry, rows: &Snapshot) -> bool {
     let id = entry.id;
     world.actors().iter().any(|actor| {
-        let ChainActor::Script(script) = actor else { return false };
+        let Actor::Script(script) = actor else { return false };
         let lane = script.lanes.get(id.lane as usize).filter(|_| script.gateway == id.gateway);
         (1..).zip(lane.into_iter().flatten()).any(|(seq, (_, op))| {
             let batch = op.batch().filter(|_| seq == id.seq || id.incarnation > 1);

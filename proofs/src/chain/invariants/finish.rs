@@ -1,6 +1,6 @@
 //! Deadlock freedom: the system never gets stuck while a client still has work to do.
 
-use crate::chain::world::{World, finished};
+use crate::chain::access::{World, finished};
 use crate::claim::Claim;
 use stateright::Property;
 

@@ -1,7 +1,7 @@
 //! Chain extension: once the tail has handed over to a learner (a joining replica), the learner
 //! decides what is committed, so it needs all data.
 
-use crate::chain::world::{World, teachings};
+use crate::chain::access::{World, teachings};
 use crate::claim::Claim;
 use chainring_model::chain::Cursor;
 use stateright::Property;

@@ -1,7 +1,7 @@
 //! Durability, van Renesse & Schneider, OSDI '04, section 3.2: replies are only sent for what every
 //! member has.
 
-use crate::chain::world::{SystemAccess, World, chain};
+use crate::chain::access::{SystemAccess, World, chain};
 use crate::claim::Claim;
 use stateright::Property;
 

@@ -1,6 +1,6 @@
 //! *In-process Requests Invariant*: van Renesse & Schneider, OSDI '04, section 3.
 
-use crate::chain::world::{World, chain};
+use crate::chain::access::{World, chain};
 use crate::claim::Claim;
 use stateright::Property;
 

@@ -1,6 +1,6 @@
 //! RIFL, SOSP '15, section 3: an identifier is never assigned to two operations.
 
-use crate::chain::world::{SystemAccess, World};
+use crate::chain::access::{SystemAccess, World};
 use crate::claim::Claim;
 use stateright::Property;
 

@@ -1,6 +1,6 @@
 //! Gray & Cheriton, "Leases", SOSP '89: what a lease covers changes only after the lease has ended.
 
-use crate::chain::world::{World, replicas, views};
+use crate::chain::access::{World, replicas, views};
 use crate::claim::Claim;
 use stateright::Property;
 

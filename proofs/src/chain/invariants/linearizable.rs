@@ -1,6 +1,6 @@
 //! Herlihy & Wing, "Linearizability: A Correctness Condition for Concurrent Objects", TOPLAS 1990.
 
-use crate::chain::world::{SystemAccess, World};
+use crate::chain::access::{SystemAccess, World};
 use crate::claim::Claim;
 use stateright::Property;
 

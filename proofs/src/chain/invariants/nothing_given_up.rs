@@ -1,6 +1,6 @@
 //! A majority decides each view (Lamport, "Paxos Made Simple"), including one that abandons data.
 
-use crate::chain::world::{World, views};
+use crate::chain::access::{World, views};
 use crate::claim::Claim;
 use stateright::Property;
 

@@ -1,11 +1,11 @@
 //! A learner that has a complete copy of the data may be used to re-bootstrap a chain, and its
 //! store may be exported. So it must not hold a partly applied batch.
 
-use crate::chain::world::{ProofStore, SystemAccess, World, replicas};
+use crate::chain::access::{ProofStore, SystemAccess, World, replicas};
 use crate::claim::of_batches::ONE_MOMENT;
 use crate::machine::Snapshot;
 use chainring_model::chain::encoding::consistent_at;
-use chainring_model::chain::{Cursor, Key, ReplicaState, Row, Transfer};
+use chainring_model::chain::{Cursor, Key, Row, Transfer, replica};
 use stateright::Property;
 
 /// Checks that a learner whose copy is complete has exactly the rows produced by the entries up to
@@ -40,9 +40,10 @@ pub fn scanned_learners(system: &impl SystemAccess) -> impl Iterator<Item = Scan
             let (Key::Data(key), Row::Data { index, value }) = row else { return None };
             Some((key.clone(), (*index, value.clone())))
         });
-        let transfer = Some(Transfer::Learning { since, place: Cursor::Resuming });
+        let mut resuming = learner.clone();
+        resuming.transfer = Some(Transfer::Learning { since, place: Cursor::Resuming });
         Some(Scanned {
-            is_whole: ReplicaState { transfer, ..learner.clone() }.is_whole(),
+            is_whole: resuming.is_whole(),
             is_consistent: own.eq(rows.0),
             has_waited: consistent_at(&learner.store) > 0,
         })
@@ -50,7 +51,7 @@ pub fn scanned_learners(system: &impl SystemAccess) -> impl Iterator<Item = Scan
 }
 
 /// Replays entries 1 to `upto`, if this replica has committed them and retains them in full.
-fn replayed(replica: &ReplicaState<ProofStore>, upto: u64) -> Option<Snapshot> {
+fn replayed(replica: &replica::State<ProofStore>, upto: u64) -> Option<Snapshot> {
     let mut rows = Snapshot::default();
     for index in 1..=upto {
         let Row::Entry(entry) = replica.store.row(&Key::Log(index))? else { return None };

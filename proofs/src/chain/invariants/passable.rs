@@ -1,8 +1,8 @@
 //! A coordinator votes only for a view that can win a majority.
 
-use crate::chain::world::{SystemAccess, World};
+use crate::chain::access::{SystemAccess, World};
 use crate::claim::Claim;
-use chainring_model::chain::{ChainActor, ChainState};
+use chainring_model::chain::{Actor, ActorState};
 use chainring_model::coordinator::View as _;
 use stateright::Property;
 
@@ -12,14 +12,15 @@ use stateright::Property;
 /// coordinator is configured with fewer copies.
 pub fn passable<W: World>() -> Property<W> {
     Claim::Passable.always(|world, state| {
+        let actors = world.actors();
         let copies = || {
-            world.actors().iter().filter_map(|actor| match actor {
-                ChainActor::Coordinator(coordinator) => Some(coordinator.copies_bound()),
-                ChainActor::Replica(_) | ChainActor::Gateway(_) | ChainActor::Script(_) => None,
+            actors.iter().filter_map(|actor| match actor {
+                Actor::Coordinator(coordinator) => Some(coordinator.copies_bound()),
+                _ => None,
             })
         };
         W::system(state).states().all(|state| {
-            let ChainState::Coordinator(coordinator) = state else { return true };
+            let ActorState::Coordinator(coordinator) = state else { return true };
             let Some((_, view)) = &coordinator.accepted else { return true };
             let votes = copies().filter(|copies| coordinator.decided.keeps(view, *copies)).count();
             votes * 2 > copies().count()

@@ -3,18 +3,19 @@
 //! The messages that may be sent before a sync are deliberately listed here as well as in the
 //! protocol. Adding a message to the protocol's list alone then fails every model that sends it.
 
-use crate::chain::world::ProofActor;
-use chainring_model::chain::Msg;
-use chainring_model::chain::encoding::is_synced;
+use crate::chain::access::AnyActor;
+use chainring_model::chain::Message;
 use stateright::actor::Envelope;
 
 /// Returns whether a message may be sent before its sender has synced its disk. Only replicas send
 /// such messages; the models with slow replica disks check that this is safe.
-pub fn may_leave_early(actor: &ProofActor, Envelope { src, dst, msg }: Envelope<&Msg>) -> bool {
-    let is_of_an_update =
-        matches!(msg, Msg::Update(_) | Msg::Missing(_) | Msg::Unsure(_) | Msg::Ack(_))
-            || matches!(msg, Msg::Durable(_)) && !is_synced(src, dst, msg);
-    let is_of_a_client =
-        matches!(msg, Msg::Request(_) | Msg::Reply(_) | Msg::ScanFor(_) | Msg::Scanned(_));
-    matches!(actor, ProofActor::Replica(_)) && (is_of_an_update || is_of_a_client)
+pub(crate) fn may_leave_early<A: AnyActor>(actor: &A, sent: Envelope<&A::Msg>) -> bool {
+    use Message::{Ack, CommitNotice, CommitQuery, Committed, Durable, Missing, Update};
+    use Message::{ReadAhead, Reply, Request, ScanFor, Scanned};
+    let msg = A::message(sent);
+    let is_of_an_update = matches!(msg, Update(_) | Missing(_) | Durable(_) | Ack(_));
+    let is_of_a_commit = matches!(msg, CommitNotice(_) | CommitQuery(_) | Committed(_));
+    let is_of_a_client = matches!(msg, Request(_) | Reply(_) | ScanFor(_) | Scanned(_));
+    actor.is_replica()
+        && (is_of_an_update || is_of_a_commit || is_of_a_client || matches!(msg, ReadAhead(_)))
 }

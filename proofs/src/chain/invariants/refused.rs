@@ -1,7 +1,7 @@
 //! An operation that fails with a definite error never takes effect (jepsen-io/maelstrom,
 //! `doc/protocol.md`: definite and indefinite errors).
 
-use crate::chain::world::{SystemAccess, World, members};
+use crate::chain::access::{SystemAccess, World, members};
 use crate::claim::Claim;
 use stateright::Property;
 

@@ -1,7 +1,7 @@
 //! A learner acts as the tail before a view makes it the tail, so the old tail must keep the
 //! entries that the learner lacks.
 
-use crate::chain::world::{World, teachings};
+use crate::chain::access::{World, teachings};
 use crate::claim::Claim;
 use chainring_model::chain::Cursor;
 use stateright::Property;

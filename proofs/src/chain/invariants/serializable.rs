@@ -1,6 +1,6 @@
 //! Papadimitriou, "The Serializability of Concurrent Database Updates", JACM 1979.
 
-use crate::chain::world::{SystemAccess, World};
+use crate::chain::access::{SystemAccess, World};
 use crate::claim::of_batches::SERIALIZABLE;
 use stateright::Property;
 

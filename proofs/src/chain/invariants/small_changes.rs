@@ -1,9 +1,9 @@
 //! State transfer cannot split the changes of one entry, so they must fit into one message, as the
 //! entry did.
 
-use crate::chain::world::{SystemAccess, World, believed, messages};
+use crate::chain::access::{SystemAccess, World, believed, messages};
 use crate::claim::of_batches::SMALL_CHANGES;
-use chainring_model::chain::{Key, Msg, Row};
+use chainring_model::chain::{Key, Message, Row};
 use chainring_model::kv::Effects;
 use stateright::Property;
 
@@ -24,7 +24,7 @@ pub fn changes_of_batches(
     system: &impl SystemAccess,
 ) -> impl Iterator<Item = (&Effects, &[(Key, Row)])> {
     let sent = messages(system).filter_map(|envelope| {
-        let Msg::Changes(changes) = envelope.msg else { return None };
+        let Message::Changes(changes) = envelope.msg else { return None };
         Some((believed(system, envelope.src)?, changes))
     });
     sent.flat_map(|(tail, sent)| {

@@ -1,7 +1,7 @@
 //! A commit notification cannot be retracted, so listeners must be notified only of committed
 //! entries.
 
-use crate::chain::world::{SystemAccess, World, chain};
+use crate::chain::access::{SystemAccess, World, chain};
 use crate::claim::of_batches::TOLD_COMMITTED;
 use stateright::Property;
 

@@ -1,6 +1,6 @@
 //! *Update Propagation Invariant*: van Renesse & Schneider, OSDI '04, section 3.
 
-use crate::chain::world::{World, believed, chain};
+use crate::chain::access::{World, believed, chain};
 use crate::claim::Claim;
 use stateright::Property;
 

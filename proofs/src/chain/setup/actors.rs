@@ -2,11 +2,12 @@
 //! disabled.
 
 use super::Setup;
-use crate::chain::world::{ProofActor, ProofStore};
+use crate::chain::access::{ProofActor, ProofStore};
 use crate::machine;
 use chainring_model::Without;
 use chainring_model::chain::{Gateway, Nested, Script, Timeouts, retained_bytes};
 use chainring_model::coordinator::{self, Coordinator};
+use chainring_model::internal::READS_AHEAD;
 use chainring_model::shipped::{ChainActors, Feature};
 use chainring_model::store::Store;
 use stateright::actor::{Id, model_timeout};
@@ -26,6 +27,7 @@ impl Setup {
             (Feature::Complaints, !self.complaints || self.decoded().like_a_node),
             (Feature::LeaseWhenAlone, !self.anew && !self.decoded().like_a_node),
             (Feature::Probes, !self.decoded().like_a_node || self.joiners > 0),
+            (Feature::ReadAhead, !self.decoded().is_upgraded),
             (Feature::RejoinDelay, true),
             (Feature::Backoff, true),
         ];
@@ -52,6 +54,7 @@ impl Setup {
         let actors = ChainActors::new(timeouts, copies, retained, mechanisms);
         let actors =
             if self.has_only_operations() { actors } else { actors.executing(machine::INTACT) };
+        let actors = if self.decoded().is_upgraded { actors } else { actors.at_level(READS_AHEAD) };
         let off = Feature::OF_CHAIN.iter().copied();
         let off = off.filter(|feature| self.switches_off(*feature) && Some(*feature) != spared);
         off.fold(actors, ChainActors::without)
@@ -63,7 +66,7 @@ impl Setup {
     }
 
     /// Builds the actors and their initial stores.
-    pub fn actors(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
+    pub(crate) fn roles(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
         let clients = self.clients.len();
         let gateway = |client: usize| Id::from(self.all_replicas() + client);
         let script = |client: usize| Id::from(self.all_replicas() + clients + client);

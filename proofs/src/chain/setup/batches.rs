@@ -4,15 +4,15 @@
 //! any batch publishes a message, and in random walks.
 
 use super::{Client, Setup, Stored};
+use crate::chain::access::{SystemAccess, World, messages, replicas};
 use crate::chain::invariants::{
     changes_of_batches, executed_on_prefix, one_moment, scanned_learners, serializable,
     small_changes, told_committed,
 };
-use crate::chain::world::{SystemAccess, World, messages, replicas};
 use crate::claim::Claim;
 use crate::machine::{parse, single};
 use chainring_model::chain::msg::{Reply, Request};
-use chainring_model::chain::{ChainState, Key as RowKey, Msg};
+use chainring_model::chain::{ActorState, Key as RowKey, Message};
 use chainring_model::kv::{Batch, Key, Op, Value};
 use stateright::Property;
 
@@ -171,7 +171,7 @@ fn waits(system: &impl SystemAccess) -> bool {
         !head.window.is_empty()
             && head.window.iter().all(|(_, entry)| entry.op.is_plain())
             && to_it.any(|it| {
-                let Msg::Request(Request { op, .. }) = it.msg else { return false };
+                let Message::Request(Request { op, .. }) = it.msg else { return false };
                 !op.is_plain() && !op.is_read()
             })
     })
@@ -180,7 +180,7 @@ fn waits(system: &impl SystemAccess) -> bool {
 /// Returns the per-connection replies within all batch replies in flight.
 fn replies(system: &impl SystemAccess) -> impl Iterator<Item = &Option<Value>> {
     let replies = messages(system).filter_map(|envelope| {
-        let Msg::Reply(reply) = envelope.msg else { return None };
+        let Message::Reply(reply) = envelope.msg else { return None };
         reply.outcome.replies()
     });
     replies.flatten()
@@ -193,8 +193,8 @@ fn has_reply(system: &impl SystemAccess, word: &str) -> bool {
 /// Returns whether a read reply in flight contains a value or a key.
 fn sees_write(system: &impl SystemAccess) -> bool {
     messages(system).any(|envelope| {
-        let Msg::Reply(Reply { id, outcome }) = envelope.msg else { return false };
-        let Some(ChainState::Gateway(gateway)) = system.states().nth(id.gateway.into()) else {
+        let Message::Reply(Reply { id, outcome }) = envelope.msg else { return false };
+        let Some(ActorState::Gateway(gateway)) = system.states().nth(id.gateway.into()) else {
             return false;
         };
         let pending = gateway.lanes.get(&id.lane).and_then(|lane| lane.pending.as_ref());

@@ -1,18 +1,13 @@
 //! Scenarios in which a chain model's set of coordinators changes.
 
 use super::Setup;
-use crate::chain::world::{ChainModel, FIRST_EPOCH, ProofActor, System, replicas, views};
-use crate::checker::checked::ActionOf;
-use crate::checker::state::CheckedState;
-use crate::history::History;
-use chainring_model::chain::{Msg, Timer, View};
+use crate::chain::access::{Action, FIRST_EPOCH, SystemAccess, World, replicas, views};
+use chainring_model::chain::{Message, Timer, View};
 use chainring_model::coordinator::msg::Install;
 use chainring_model::coordinator::{self, RECOVERY_GAP, View as _};
 use stateright::Property;
 use stateright::actor::{ActorModelAction, Envelope, Id};
 use std::collections::BTreeSet;
-
-type State = CheckedState<ProofActor, History>;
 
 /// A set of coordinators, by index.
 type Indices = &'static [usize];
@@ -248,7 +243,7 @@ impl Setup {
 
     /// Returns the operator's requests to change the coordinators. Each change has its own sender
     /// id, which belongs to no actor in the model.
-    fn requests(&self, plan: &Plan) -> Vec<Envelope<Msg>> {
+    pub(super) fn requests(&self, plan: &Plan) -> Vec<Envelope<Message>> {
         let mut requests = Vec::new();
         for (number, set) in plan.sets[1..].iter().enumerate() {
             let src = self.coordinator_at(self.coordinators + number);
@@ -257,7 +252,7 @@ impl Setup {
                 let rival = plan.rival.filter(|_| proposers.last() == Some(place));
                 let wanted = self.coordinators_at(rival.unwrap_or(set));
                 let request = View::request(FIRST_EPOCH + number as u64, wanted);
-                let msg = request.map(|report| Msg::Views(coordinator::Msg::Report(report)));
+                let msg = request.map(|report| Message::Views(coordinator::Msg::Report(report)));
                 requests.extend(msg.map(|msg| Envelope {
                     src,
                     dst: self.coordinator_at(*place),
@@ -267,41 +262,36 @@ impl Setup {
             let imposed = coordinator::recovered(&self.view(), &self.coordinators_at(set));
             if let Some(view) = imposed.filter(|_| !plan.lost.is_empty()) {
                 let dst = view.coordinators[0];
-                let msg = Msg::Views(coordinator::Msg::Install(Install { view }));
+                let msg = Message::Views(coordinator::Msg::Install(Install { view }));
                 requests.push(Envelope { src, dst, msg });
             }
         }
         requests
     }
 
-    /// Adds the coordinator-change scenario's operator requests and reachability checks to a model.
-    pub(in crate::chain) fn with_plan(&self, model: ChainModel) -> ChainModel {
-        let Some(plan) = self.plan() else { return model };
-        let model = model.in_flight(self.requests(plan));
-        if self.is_unbounded() {
-            return model;
+    /// Returns the reachability checks of the coordinator-change scenario, if any.
+    pub(in crate::chain) fn goals_of_plan<W: World>(&self) -> Vec<Property<W>> {
+        if self.plan().is_none() || self.is_unbounded() {
+            return Vec::new();
         }
-        let removes = |_: &ChainModel, state: &State| {
-            views(&state.system).iter().any(|view| view.chain.len() == 1)
+        let removes = |_: &W, state: &W::State| {
+            views(W::system(state)).iter().any(|view| view.chain.len() == 1)
         };
-        let is_leased = |_: &ChainModel, state: &State| {
-            replicas(&state.system).last().is_some_and(|(_, tail)| tail.lease.is_live())
+        let is_leased = |_: &W, state: &W::State| {
+            replicas(W::system(state)).last().is_some_and(|(_, tail)| tail.lease.is_live())
         };
-        model
-            .property(Property::sometimes("the new coordinators remove a member", removes))
-            .property(Property::sometimes("the tail has a lease", is_leased))
+        vec![
+            Property::sometimes("the new coordinators remove a member", removes),
+            Property::sometimes("the tail has a lease", is_leased),
+        ]
     }
 
     /// Returns whether the coordinator-change scenario, if any, allows an action.
-    pub(in crate::chain) fn is_planned(
-        &self,
-        system: &System,
-        action: &ActionOf<ProofActor>,
-    ) -> bool {
+    pub(in crate::chain) fn is_planned(&self, system: &impl SystemAccess, action: &Action) -> bool {
         let Some(plan) = self.plan() else { return true };
         let is_among = |places: Indices, id| places.iter().any(|it| self.coordinator_at(*it) == id);
         if let ActorModelAction::Deliver { dst, msg, .. } = action {
-            let Msg::Views(msg) = &**msg else { return true };
+            let Message::Views(msg) = &**msg else { return true };
             if let coordinator::Msg::Heartbeat(heartbeat) = msg {
                 let is_early = !self.swift_leases && heartbeat.n <= self.heartbeats;
                 return !is_early && !is_among(plan.miss_heartbeats, *dst);
@@ -317,7 +307,7 @@ impl Setup {
             return usize::from(*id) + 1 == self.replicas; // only the tail's lease is at stake
         }
         let ActorModelAction::Timeout(id, Timer::Views(timer)) = action else { return true };
-        let Some(view) = system.actor_states[usize::from(*id)].view() else { return true };
+        let Some(view) = system.state(*id).view() else { return true };
         let number = (view.epoch - FIRST_EPOCH) as usize;
         let proposes = is_among(plan.proposers_of(number), *id);
         match timer {

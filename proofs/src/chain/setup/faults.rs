@@ -1,20 +1,19 @@
 //! Models in which one member starts with a faulty disk, and their properties.
 
 use super::Setup;
-use crate::chain::invariants::{agreement, linearizable};
-use crate::chain::world::{
-    ChainModel, FIRST_EPOCH, ProofActor, ProofStore, System, believed, members,
+use crate::chain::access::{
+    AnyActor, FIRST_EPOCH, ProofStore, SystemAccess, World, believed, members,
 };
-use crate::checker::state::CheckedState;
+use crate::chain::invariants::{agreement, linearizable};
+use crate::checker::model::Checked;
+use crate::checker::state::{CheckedState, System};
 use crate::claim::Claim;
-use crate::history::History;
+use crate::history::{History, Recorder};
 use chainring_model::chain::encoding::DIVERGED;
-use chainring_model::chain::{ChainState, Key, Msg, Row, audit};
+use chainring_model::chain::{ActorState, Key, Message, Row};
 use chainring_model::store::Store;
 use stateright::Property;
 use stateright::actor::{Envelope, Id};
-
-type State = CheckedState<ProofActor, History>;
 
 /// The initial fault of a member's disk.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -39,25 +38,29 @@ impl Setup {
 
     /// Returns the message with which the consistency audit tells a member that its data has
     /// diverged.
-    pub(in crate::chain) fn finding(&self) -> Option<Envelope<Msg>> {
+    pub(super) fn finding(&self) -> Option<Envelope<Message>> {
         let (place, _) =
             self.decoded().faulty_disk.filter(|(_, fault)| *fault == Fault::Differs)?;
         let id = Id::from(place);
-        Some(Envelope { src: id, dst: id, msg: audit::resync(FIRST_EPOCH) })
+        Some(Envelope { src: id, dst: id, msg: Message::DataDiverged(FIRST_EPOCH) })
     }
 
     /// Removes the properties that a faulty disk violates, and adds those about detecting the
     /// fault.
-    pub(in crate::chain) fn adjust_claims_for_faults(
+    pub(in crate::chain) fn adjust_claims_for_faults<A: AnyActor>(
         &self,
-        mut claims: Vec<Property<ChainModel>>,
-    ) -> Vec<Property<ChainModel>> {
+        mut claims: Vec<Property<Checked<A, History>>>,
+    ) -> Vec<Property<Checked<A, History>>>
+    where
+        History: Recorder<A::Msg>,
+        Checked<A, History>: World<State = CheckedState<A, History>>,
+    {
         match self.decoded().faulty_disk {
             // The invariants that compare disks are violated from the start.
             Some((_, Fault::WentBack)) => {
                 let refused = Property::sometimes(
                     "an older copy is refused",
-                    |_: &ChainModel, state: &State| has_stopped(&state.system),
+                    |_, state: &CheckedState<A, History>| has_stopped(&state.system),
                 );
                 return vec![linearizable(), refused];
             }
@@ -74,7 +77,7 @@ impl Setup {
     }
 
     /// Returns whether the member with the faulty disk is still running.
-    pub(in crate::chain) fn is_undetected(&self, system: &System) -> bool {
+    pub(in crate::chain) fn is_undetected(&self, system: &impl SystemAccess) -> bool {
         self.decoded()
             .faulty_disk
             .is_some_and(|(place, _)| believed(system, Id::from(place)).is_some())
@@ -82,37 +85,37 @@ impl Setup {
 }
 
 /// Returns whether an actor has stopped by itself.
-fn has_stopped(system: &System) -> bool {
+fn has_stopped<A: AnyActor>(system: &System<A, History>) -> bool {
     let mut states = system.actor_states.iter().zip(system.crashed.iter());
-    states.any(|(state, crashed)| !crashed && matches!(**state, ChainState::Stopped))
+    states.any(|(state, crashed)| !crashed && matches!(A::state(state), ActorState::Stopped))
 }
 
 /// Checks that no replica mistakes a sound disk for a rolled-back one.
-fn only_older_copies_are_refused() -> Property<ChainModel> {
+fn only_older_copies_are_refused<A: AnyActor>() -> Property<Checked<A, History>>
+where
+    History: Recorder<A::Msg>,
+{
     Claim::OnlyOlderCopiesAreRefused
-        .always(|_: &ChainModel, state: &State| !has_stopped(&state.system))
+        .always(|_, state: &CheckedState<A, History>| !has_stopped(&state.system))
 }
 
 /// Returns whether a diverged member has been notified and no longer waits for its removal. Nothing
 /// crashes in these models, so only the notification increments `started`.
-fn has_begun_resync(system: &System) -> bool {
+fn has_begun_resync(system: &impl SystemAccess) -> bool {
     members(system).iter().any(|member| member.started > 1 && member.transfer != Some(DIVERGED))
 }
 
 /// Checks that a diverged member never rejoins with its old rows.
-fn agreement_after_finding() -> Property<ChainModel> {
-    Claim::Agreement.always(|model: &ChainModel, state: &State| {
-        !has_begun_resync(&state.system) || (agreement::<ChainModel>().condition)(model, state)
+fn agreement_after_finding<W: World>() -> Property<W> {
+    Claim::Agreement.always(|model: &W, state: &W::State| {
+        !has_begun_resync(W::system(state)) || (agreement::<W>().condition)(model, state)
     })
 }
 
-fn resynced() -> Property<ChainModel> {
-    Property::sometimes(
-        "a member that differed is a member again",
-        |_: &ChainModel, state: &State| {
-            members(&state.system)
-                .iter()
-                .any(|member| member.started > 1 && member.transfer.is_none())
-        },
-    )
+fn resynced<W: World>() -> Property<W> {
+    Property::sometimes("a member that differed is a member again", |_: &W, state: &W::State| {
+        members(W::system(state))
+            .iter()
+            .any(|member| member.started > 1 && member.transfer.is_none())
+    })
 }

@@ -1,8 +1,8 @@
 //! The initial contents of the stores in a chain model.
 
 use super::{Retention, Setup, Stored};
-use crate::chain::world::FIRST_EPOCH;
-use crate::chain::world::ProofStore;
+use crate::chain::access::FIRST_EPOCH;
+use crate::chain::access::ProofStore;
 use crate::history::History;
 use chainring_model::chain::{Cursor, Entry, Key as RowKey, Replica, Row, Transfer};
 use chainring_model::kv::{Key, Op, OpId, Outcome};

@@ -5,7 +5,7 @@
 use super::Disk;
 use crate::components::steps;
 use chainring_model::chain::msg::{Invoke, Request};
-use chainring_model::chain::{ChainActor, ChainState, Gateway, Msg, Nested, Reads, Replica};
+use chainring_model::chain::{Actor, ActorState, Gateway, Message, Nested, Reads, Replica};
 use chainring_model::chain::{Report, Timeouts, Timer, View};
 use chainring_model::coordinator::{self, Ballot, Coordinator, Proposal};
 use chainring_model::kv::{Op, OpId};
@@ -38,7 +38,7 @@ pub(super) struct Case {
 }
 
 pub(super) enum Owner {
-    Chain(Box<ChainState<Disk>>, Timer),
+    Chain(Box<ActorState<Disk>>, Timer),
     Ring(ring::Timer),
 }
 
@@ -99,9 +99,9 @@ fn coordinator(
 ) -> Owner {
     let (mut disk, id) = (Nested(Disk::default()), COORDINATORS[0]);
     Coordinator::init(&mut disk, view(count));
-    let actor = ChainActor::Coordinator(build(1).coordinator(Vec::new(), None, 1));
+    let actor = Actor::Coordinator(build(1).coordinator(Vec::new(), None, 1));
     let mut state = steps::start(&actor, id, disk.0);
-    if let ChainState::Coordinator(state) = &mut state {
+    if let ActorState::Coordinator(state) = &mut state {
         let mut next = View { epoch: 2, learner: Some((3.into(), 2)), ..view(count) };
         next.chain.pop();
         let ballot = Ballot { round: 1, proposer: id.into() };
@@ -151,11 +151,11 @@ fn of_coordinators() -> Vec<Case> {
 
 /// Describes the timer of a replica with one uncommitted entry, and so many unanswered resends.
 fn replica(own: usize, bytes: usize, unheard: u32, timer: Timer) -> Owner {
-    let (actor, mut disk) = (ChainActor::Replica(build(1).replica()), Disk::default());
+    let (actor, mut disk) = (Actor::Replica(build(1).replica()), Disk::default());
     Replica::init(&mut disk, view(3));
     let [mut head, mut state] = [0, own].map(|id| steps::start(&actor, id, disk.clone()));
-    steps::deliver(&actor, &mut head, (GATEWAY, 0, Msg::Request(request(put(bytes)))));
-    if let (ChainState::Replica(head), ChainState::Replica(state)) = (head, &mut state) {
+    steps::deliver(&actor, &mut head, (GATEWAY, 0, Message::Request(request(put(bytes)))));
+    if let (ActorState::Replica(head), ActorState::Replica(state)) = (head, &mut state) {
         (state.window, state.unheard) = (head.window, unheard);
     }
     Owner::Chain(Box::new(state), timer)
@@ -188,14 +188,14 @@ fn of_replicas() -> Vec<Case> {
 
 /// Describes the timer of a gateway on node 4 with one operation and this `min-copies`.
 fn gateway(op: Op, copies: usize, timer: Timer) -> Owner {
-    let actor = ChainActor::Gateway(build(copies).gateway(CLIENT.into(), None, view(3)));
+    let actor = Actor::Gateway(build(copies).gateway(CLIENT.into(), None, view(3)));
     let (mut disk, Request { id, key, op, reads }) = (Disk::default(), request(op));
     Gateway::init(&mut disk);
     let mut state = steps::start(&actor, GATEWAY, disk);
     steps::deliver(
         &actor,
         &mut state,
-        (CLIENT, GATEWAY, Msg::Invoke(Invoke { id, key, op, reads })),
+        (CLIENT, GATEWAY, Message::Invoke(Invoke { id, key, op, reads })),
     );
     Owner::Chain(Box::new(state), timer)
 }

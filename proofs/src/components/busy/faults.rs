@@ -2,7 +2,7 @@
 //!
 //! The timeouts are the default ones, and the write is sent when the fault begins.
 
-use super::{COORDINATOR, GATEWAY, Msg, System, Timeouts};
+use super::{COORDINATOR, GATEWAY, Message, System, Timeouts};
 use crate::components::{self, steps::Sent};
 use chainring_model::busy::{INTERVAL, Observation, Rule, Sender};
 use stateright::{Model, Property};
@@ -72,7 +72,7 @@ enum Fault {
 #[derive(Clone, Debug, Hash)]
 struct World {
     cluster: super::World,
-    write: Option<Sent<Msg>>,
+    write: Option<Sent<Message>>,
     sender: Sender,
     work: Work,
     tick: u32,

@@ -84,7 +84,7 @@ impl Timers {
         let (policy, set) = (self.policy(case), time(SET)..time(SET + case.length));
         let until = match &case.owner {
             Owner::Chain(state, timer) if busy::may_postpone_in_chain(*timer) => {
-                policy.postpone_in_chain(&world.heard, state, *timer, set.clone())
+                policy.postpone_chain_timer(&world.heard, state, *timer, set.clone())
             }
             Owner::Ring(timer) if busy::may_postpone_in_ring(*timer) => {
                 policy.postpone_in_ring(&world.heard, *timer, set.clone())

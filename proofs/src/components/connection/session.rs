@@ -3,11 +3,11 @@
 //! It runs a chain's gateway, which restarts once. Any request and any reply may arrive at any
 //! time, and again.
 
-use crate::chain::world::ProofStore;
+use crate::chain::access::ProofStore;
 use crate::components::{System, steps};
 use chainring_model::Without;
 use chainring_model::chain::msg::{Invoke, Reply};
-use chainring_model::chain::{ChainActor, ChainState, Gateway, Msg, Reads, Timeouts, View};
+use chainring_model::chain::{Actor, ActorState, Gateway, Message, Reads, Timeouts, View};
 use chainring_model::kv::{Op, OpId, Outcome};
 use chainring_model::session::Sessions;
 use stateright::{Model, Property};
@@ -37,7 +37,7 @@ struct Session {
 
 #[derive(Clone, Debug, Hash)]
 struct World {
-    gateway: ChainState<ProofStore>,
+    gateway: ActorState<ProofStore>,
     starts: u32,
     /// For each lane: the last operation that has started since then, and whether it has ended.
     lanes: [Option<(u64, bool)>; 2],
@@ -51,9 +51,9 @@ enum Action {
     Restart,
 }
 
-fn actor() -> ChainActor<ProofStore, Without> {
+fn actor() -> Actor<ProofStore, Without> {
     let (view, timeouts) = (View::new(1, vec![REPLICA.into()]), Timeouts::default());
-    ChainActor::Gateway(Gateway::with(CLIENT.into(), None, view, timeouts, Without(None)))
+    Actor::Gateway(Gateway::with(CLIENT.into(), None, view, timeouts, Without(None)))
 }
 
 fn ids() -> impl Iterator<Item = OpId> {
@@ -74,7 +74,7 @@ impl World {
 
     /// Returns whether the gateway's answers about an id fit what it has done.
     fn knows(&self, id: &OpId) -> bool {
-        let ChainState::Gateway(gateway) = &self.gateway else { return false };
+        let ActorState::Gateway(gateway) = &self.gateway else { return false };
         let last = self.lanes[id.lane as usize].map(|(seq, _)| (self.starts, seq));
         let is_past = (id.incarnation, id.seq) <= last.unwrap_or((self.starts, 0));
         // No client has an id of a later incarnation.
@@ -105,8 +105,9 @@ impl Model for Session {
         match action {
             Action::Invoke(id) => {
                 let invoke = Invoke { id, key: "x".into(), op: Op::Delete, reads: Reads::Any };
-                let sent = deliver(CLIENT, Msg::Invoke(invoke));
-                let starts = sent.iter().any(|it| matches!(&it.2, Msg::Request(it) if it.id == id));
+                let sent = deliver(CLIENT, Message::Invoke(invoke));
+                let starts =
+                    sent.iter().any(|it| matches!(&it.2, Message::Request(it) if it.id == id));
                 let lane = &mut world.lanes[id.lane as usize];
                 let is_new = lane.is_none_or(|(last, has_ended)| has_ended && id.seq > last);
                 world.broken =
@@ -114,8 +115,8 @@ impl Model for Session {
                 *lane = starts.then_some((id.seq, false)).or(*lane);
             }
             Action::Reply(id) => {
-                let sent = deliver(REPLICA, Msg::Reply(Reply { id, outcome: Outcome::Done }));
-                let ends = sent.iter().any(|it| matches!(it.2, Msg::Return(_)));
+                let sent = deliver(REPLICA, Message::Reply(Reply { id, outcome: Outcome::Done }));
+                let ends = sent.iter().any(|it| matches!(it.2, Message::Return(_)));
                 let lane = &mut world.lanes[id.lane as usize];
                 let is_awaited = *lane == Some((id.seq, false)) && id.incarnation == world.starts;
                 world.broken = (ends != is_awaited).then_some(ENDS);
@@ -125,7 +126,7 @@ impl Model for Session {
                 world = World { starts: 2, ..self.init_states().remove(0) };
             }
             Action::Restart => {
-                let ChainState::Gateway(gateway) = world.gateway else { return None };
+                let ActorState::Gateway(gateway) = world.gateway else { return None };
                 world = World::start(gateway.store, 2);
             }
         }

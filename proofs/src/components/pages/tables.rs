@@ -3,15 +3,16 @@
 //! The tail has a row in each of the three tables of data, and two in the deduplication table. The
 //! learner begins with older rows. Each page has one row. The tail's messages arrive in any order,
 //! and the learner's arrive at once. No node holds messages back, as if the link were short.
+//! Nor is a page read ahead, so the learner takes stale pages and needs its tombstones.
 
 use super::{GATEWAY, LEARNER, TAIL};
-use crate::chain::world::ProofStore;
+use crate::chain::access::ProofStore;
 use crate::components::System;
 use crate::components::steps::{self, Sent};
 use crate::sorted::VecSet;
 use chainring_model::chain::msg::Request;
-use chainring_model::chain::{ChainActor, ChainState, Cursor, Key, Msg, Reads, Replica};
-use chainring_model::chain::{ReplicaState, Row, Timeouts, Timer, Transfer, View};
+use chainring_model::chain::{Actor, ActorState, Cursor, Key, Message, Reads, Replica};
+use chainring_model::chain::{Row, Timeouts, Timer, Transfer, View, replica};
 use chainring_model::kv::{self, Batch, Effects, Op, OpId, Outcome, Table, Value};
 use chainring_model::machine::{Machine, Rows};
 use chainring_model::shipped::{ChainActors, Feature};
@@ -91,14 +92,14 @@ struct Tables(Without);
 #[derive(Clone, Debug, Hash)]
 struct World {
     workload: usize,
-    states: [ChainState<ProofStore>; 2],
-    to_learner: VecSet<Msg>,
+    states: [ActorState<ProofStore>; 2],
+    to_learner: VecSet<Message>,
     writes: usize,
 }
 
 #[derive(Clone, Debug)]
 enum Action {
-    Deliver(Box<Msg>),
+    Deliver(Box<Message>),
     Write {
         deletes: bool,
     },
@@ -107,8 +108,8 @@ enum Action {
 }
 
 impl World {
-    fn replica(&self, id: usize) -> &ReplicaState<ProofStore> {
-        let ChainState::Replica(state) = &self.states[id] else { panic!("no replica stops") };
+    fn replica(&self, id: usize) -> &replica::State<ProofStore> {
+        let ActorState::Replica(state) = &self.states[id] else { panic!("no replica stops") };
         state
     }
 
@@ -128,15 +129,20 @@ impl World {
 }
 
 impl Tables {
-    fn actor(&self, workload: usize) -> ChainActor<ProofStore, Without> {
+    fn actor(&self, workload: usize) -> Actor<ProofStore, Without> {
         let build =
             ChainActors::new(Timeouts::default(), 1, WORKLOADS[workload].retained_bytes, self.0);
-        ChainActor::Replica(
-            build.without(Feature::LeaseWhenAlone).executing(&Setter).replica().parts(1),
+        Actor::Replica(
+            build
+                .without(Feature::LeaseWhenAlone)
+                .without(Feature::ReadAhead)
+                .executing(&Setter)
+                .replica()
+                .parts(1),
         )
     }
 
-    fn send(&self, world: &mut World, all: Vec<Sent<Msg>>) {
+    fn send(&self, world: &mut World, all: Vec<Sent<Message>>) {
         for sent in all {
             match (sent.0, sent.1) {
                 (TAIL, LEARNER) => world.to_learner.insert(sent.2),
@@ -146,7 +152,7 @@ impl Tables {
         }
     }
 
-    fn handle(&self, world: &mut World, sent: Sent<Msg>) {
+    fn handle(&self, world: &mut World, sent: Sent<Message>) {
         let sent = steps::deliver(&self.actor(world.workload), &mut world.states[sent.1], sent);
         self.send(world, sent);
     }
@@ -230,14 +236,14 @@ impl Model for Tables {
                     ("", false) => ("k".into(), Op::Put("w".into())),
                     _ => (Batch::chain_key(), Op::of_batch(Batch::writing(runs, Vec::new()))),
                 };
-                let request = Msg::Request(Request { id, key, op, reads: Reads::Any });
+                let request = Message::Request(Request { id, key, op, reads: Reads::Any });
                 world.writes += 1;
                 self.handle(&mut world, (GATEWAY, TAIL, request));
             }
         }
         // The learner would ignore changes that it has, now and later.
         let committed = world.replica(LEARNER).committed;
-        world.to_learner.retain(|msg| !matches!(msg, Msg::Changes(it) if it.from <= committed));
+        world.to_learner.retain(|msg| !matches!(msg, Message::Changes(it) if it.from <= committed));
         Some(world)
     }
 

@@ -9,15 +9,15 @@
 use super::Clients;
 use super::events::Event;
 use super::kinds::{Command, Kind};
-use crate::chain::world::ProofStore;
+use crate::chain::access::ProofStore;
 use chainring_model::Without;
 use chainring_model::chain::msg::{Invoke, Reply, Return};
-use chainring_model::chain::{ChainActor, ChainState, Gateway, Msg, Reads, Timeouts, Timer, View};
+use chainring_model::chain::{Actor, ActorState, Gateway, Message, Reads, Timeouts, Timer, View};
 use chainring_model::front::queue::{self, Answer, Queue};
 use chainring_model::front::resend::{Failure, Step, settle};
 use chainring_model::front::rules::Rules;
 use chainring_model::kv::{Batch, Op, OpId, Outcome, Refusal, Value};
-use stateright::actor::{self, Actor, Id, Out};
+use stateright::actor::{self, Actor as _, Id, Out};
 use std::borrow::Cow;
 use std::fmt::{self, Display, Formatter};
 use std::ops::Range;
@@ -48,7 +48,7 @@ pub(super) struct Setup {
     /// Whether the model has all pipelines. Its connection may also withdraw commands.
     has_all_pipelines: bool,
     rules: Rules,
-    gateway: ChainActor<ProofStore, Without>,
+    gateway: Actor<ProofStore, Without>,
 }
 
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -90,7 +90,7 @@ struct Run {
 struct Sent {
     runs: Vec<Run>,
     id: OpId,
-    gateway: ChainState<ProofStore>,
+    gateway: ActorState<ProofStore>,
     is_late: bool,
     /// Whether the gateway has given its outcome to the connections.
     has_returned: bool,
@@ -152,7 +152,7 @@ impl Setup {
         let [replica, _, client] = IDS.map(Id::from);
         let view = View::new(1, vec![replica]);
         let gateway = Gateway::with(client, None, view, Timeouts::default(), Without(None));
-        let gateway = ChainActor::Gateway(gateway.persistent_from(PERSISTENT));
+        let gateway = Actor::Gateway(gateway.persistent_from(PERSISTENT));
         Setup { has_all_pipelines: matches!(clients, Clients::AnyPipeline), rules, gateway }
     }
 
@@ -181,7 +181,7 @@ impl Setup {
         let batch = reads.map_or(Batch::writing(vec![], vec![]), |_| Batch::reading(vec![]));
         let (key, op, reads) = (Batch::chain_key(), Op::of_batch(batch), reads.unwrap_or_default());
         let mut state = Cow::Owned(self.gateway.on_start(gateway, &Some(store), out));
-        let invoke = Msg::Invoke(Invoke { id, key, op, reads });
+        let invoke = Message::Invoke(Invoke { id, key, op, reads });
         self.gateway.on_msg(gateway, &mut state, client, invoke, out);
         Sent {
             runs,
@@ -198,7 +198,7 @@ impl Setup {
     fn end(&self, sent: &mut Sent, reply: Option<Outcome>) -> Option<Outcome> {
         let ([replica, gateway, _], id, mut out) = (IDS.map(Id::from), sent.id, Out::new());
         let mut state = Cow::Borrowed(&sent.gateway);
-        match reply.map(|outcome| Msg::Reply(Reply { id, outcome })) {
+        match reply.map(|outcome| Message::Reply(Reply { id, outcome })) {
             Some(reply) => self.gateway.on_msg(gateway, &mut state, replica, reply, &mut out),
             None => {
                 self.gateway.on_timeout(gateway, &mut state, &Timer::Deadline(id.lane), &mut out)
@@ -206,7 +206,7 @@ impl Setup {
         }
         sent.gateway = state.into_owned();
         out.into_iter().find_map(|command| {
-            let actor::Command::Send(_, Msg::Return(Return { outcome, .. })) = command else {
+            let actor::Command::Send(_, Message::Return(Return { outcome, .. })) = command else {
                 return None;
             };
             Some(outcome)

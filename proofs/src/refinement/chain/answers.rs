@@ -6,9 +6,8 @@ use super::overlay::{Found, first_rows, is_upto, is_within};
 use super::slots::slot;
 use super::{EVENTUAL_READ, ReplicaCall};
 use crate::refinement::{Broken, Steps, Verdict};
-use chainring_model::chain::encoding::Message;
 use chainring_model::chain::msg::{Reply, Request, Scan, ScanFor, Scanned};
-use chainring_model::chain::{Msg, Reads, Row, SCAN_KEYS};
+use chainring_model::chain::{Message, Reads, Row, SCAN_KEYS};
 use chainring_model::kv::{Key, Outcome, Table, Value};
 use chainring_model::machine::{Order, Range, Rows};
 use chainring_model::store::Visitor;
@@ -27,8 +26,8 @@ pub(super) fn check(
 ) -> Verdict {
     for msg in call.sent() {
         let is_dirty = match (msg, &call.received) {
-            (Msg::Reply(reply), Some(Message::Read(read) | Message::ReadBatch(read)))
-                if reply.id == read.id =>
+            (Message::Reply(reply), Some(Message::Request(read)))
+                if read.op.is_read() && reply.id == read.id =>
             {
                 let is_dirty = check_read(call, read, &reply.outcome, steps)?;
                 if read.reads == Reads::Eventual {
@@ -37,17 +36,17 @@ pub(super) fn check(
                 is_dirty
             }
             (
-                Msg::Scanned(page),
+                Message::Scanned(page),
                 Some(
                     Message::Scan(Scan { after, limit, .. })
                     | Message::ScanFor(ScanFor { after, limit, .. }),
                 ),
             ) => check_page(call, (after.as_ref(), *limit), page, steps)?,
-            (Msg::Reply(reply), _) => {
+            (Message::Reply(reply), _) => {
                 check_write(call, committed, reply, steps)?;
                 continue;
             }
-            (Msg::Scanned(_), _) => return Err(steps.unsent(msg)),
+            (Message::Scanned(_), _) => return Err(steps.unsent(msg)),
             _ => continue,
         };
         // Without a lease, the next view may be decided, and may lack this member.

@@ -5,9 +5,8 @@ use super::overlay::{Found, Overlay, Writes};
 use super::slots::{self, slot};
 use super::tables::Tables;
 use crate::refinement::{Broken, Steps, Verdict};
-use chainring_model::chain::encoding::Message;
 use chainring_model::chain::msg::Reply;
-use chainring_model::chain::{Entry, Key, Row};
+use chainring_model::chain::{Entry, Key, Message, Row};
 use chainring_model::kv::{self, Effects, OpId};
 use chainring_model::machine::Rows;
 use std::collections::BTreeMap;
@@ -15,13 +14,13 @@ use std::collections::BTreeMap;
 /// Checks that an entry that the call appends is of a new request, and is that request's result on
 /// the log before it.
 pub(super) fn check_append(call: &ReplicaCall<'_>, steps: &mut Steps) -> Verdict {
-    let (Some(Message::Write(request) | Message::WriteBatch(request)), Some((last, earlier))) =
+    let (Some(Message::Request(request)), Some((last, earlier))) =
         (&call.received, call.after.log.split_last())
     else {
         return Ok(());
     };
     let (index, entry) = last;
-    if *index <= call.before.last {
+    if *index <= call.before.last || request.op.is_read() {
         return Ok(());
     }
     slots::admit(call, (*index, &request.id), earlier, steps)?;

@@ -2,9 +2,7 @@
 
 use super::tables::Tables;
 use crate::refinement::{Steps, Verdict};
-use chainring_model::chain::{
-    Cursor, Entry, Key, Progress, ReplicaState, Row, Term, Transfer, View,
-};
+use chainring_model::chain::{Cursor, Entry, Key, Progress, Row, Term, Transfer, View, replica};
 use stateright::actor::Id;
 
 /// A replica as the specification sees it. Undocumented fields are the specification's.
@@ -33,7 +31,7 @@ pub(super) struct Fields {
 
 impl Fields {
     /// Reads a replica's memory.
-    pub fn of<S>(state: &ReplicaState<S>) -> Self {
+    pub fn of<S>(state: &replica::State<S>) -> Self {
         let Progress { term, said, synced, claimed } = state.progress;
         let log = state.window.iter().map(|(index, entry)| (index, entry.clone())).collect();
         let fields = Self::new(state.view.clone(), &state.transfer, term, state.committed, log);

@@ -15,7 +15,7 @@ use super::EVENTUAL_READ;
 use super::slots::{Number, number};
 use crate::refinement::{Call, Event, Ranks, Steps, Verdict};
 use chainring_model::chain::msg::{Invoke, Opened, Request, Return};
-use chainring_model::chain::{ChainActor, GatewayState, Key, Msg, Reads, Row};
+use chainring_model::chain::{Actor, Key, Message, Reads, Row, gateway};
 use chainring_model::kv::{self, Op, OpId, Outcome, Refusal};
 use chainring_model::release::Release;
 use chainring_model::store::Store;
@@ -43,7 +43,7 @@ struct Slot<'a> {
 }
 
 impl<'a> Slot<'a> {
-    fn of<S>(gateway: Id, state: &'a GatewayState<S>, lane: u32) -> Self {
+    fn of<S>(gateway: Id, state: &'a gateway::State<S>, lane: u32) -> Self {
         let Some(slot) = state.lanes.get(&lane) else { return Slot::default() };
         let pending = slot.pending.as_ref().map(|(key, op, reads)| (key, op, *reads));
         Slot {
@@ -66,15 +66,15 @@ struct SlotCall<'a> {
     after: Slot<'a>,
     /// The client's request, if it is for this slot.
     invoked: Option<&'a Invoke>,
-    received: Option<&'a Msg>,
-    sent: Vec<&'a Msg>,
+    received: Option<&'a Message>,
+    sent: Vec<&'a Message>,
 }
 
 /// Checks a gateway's call. `before` is `None` at a start.
 pub(super) fn check<S: Store<Key, Row>, M: Mechanisms>(
-    call: &Call<'_, ChainActor<S, M>>,
-    before: Option<&GatewayState<S>>,
-    after: &GatewayState<S>,
+    call: &Call<'_, Actor<S, M>>,
+    before: Option<&gateway::State<S>>,
+    after: &gateway::State<S>,
     steps: &mut Steps,
 ) -> Verdict {
     let (id, incarnation, steps) = (call.id, after.incarnation, steps.of("slots"));
@@ -92,14 +92,14 @@ pub(super) fn check<S: Store<Key, Row>, M: Mechanisms>(
         None => open(started(disk), incarnation, call.actor.starts_durably(), steps)?,
     }
     steps.same("incarnation, on disk", Some(incarnation), started(call.saved().or(disk)))?;
-    let mut lanes = BTreeMap::<u32, Vec<&Msg>>::new();
+    let mut lanes = BTreeMap::<u32, Vec<&Message>>::new();
     for (_, msg) in call.sent() {
         match msg {
-            Msg::Request(Request { id, .. }) | Msg::Return(Return { id, .. }) => {
+            Message::Request(Request { id, .. }) | Message::Return(Return { id, .. }) => {
                 lanes.entry(id.lane).or_default().push(msg);
             }
-            Msg::Views(coordinator::Msg::Ask(_)) => {}
-            _ if *msg == Msg::Opened(Opened { incarnation }) => {}
+            Message::Views(coordinator::Msg::Ask(_)) => {}
+            _ if *msg == Message::Opened(Opened { incarnation }) => {}
             _ => return Err(steps.unsent(msg)),
         }
     }
@@ -112,7 +112,7 @@ pub(super) fn check<S: Store<Key, Row>, M: Mechanisms>(
     lanes.into_iter().try_for_each(|(lane, sent)| {
         let before = before.map(|before| Slot::of(id, before, lane)).unwrap_or_default();
         let invoked = match received {
-            Some(Msg::Invoke(invoke)) if invoke.id.lane == lane => Some(invoke),
+            Some(Message::Invoke(invoke)) if invoke.id.lane == lane => Some(invoke),
             _ => None,
         };
         let after = Slot::of(id, after, lane);
@@ -152,14 +152,14 @@ impl SlotCall<'_> {
         }
         for msg in &self.sent {
             match msg {
-                Msg::Request(it) if (it.id, (&it.key, &it.op, it.reads)) == (id, operation) => {
+                Message::Request(it) if (it.id, (&it.key, &it.op, it.reads)) == (id, operation) => {
                     if !is_read {
                         let result = state.send_request(GATEWAY, request);
                         steps.of("slots").take_once("send_request", result)?;
                     }
                 }
-                Msg::Return(Return { id: of, outcome }) if *of == id => {
-                    let is_reply = matches!(self.received, Some(Msg::Reply(reply))
+                Message::Return(Return { id: of, outcome }) if *of == id => {
+                    let is_reply = matches!(self.received, Some(Message::Reply(reply))
                         if (reply.id, &reply.outcome) == (id, outcome));
                     let refuses = !is_reply
                         && matches!(

@@ -9,9 +9,9 @@ use super::copy::{self, Held, LATER, NODE, OWN, OneKey, Place, Progress, deleted
 use super::fields::Fields;
 use super::slots::{self, recorded};
 use crate::refinement::{Broken, Steps, Verdict};
-use chainring_model::chain::encoding::{DIVERGED, Message};
+use chainring_model::chain::encoding::DIVERGED;
 use chainring_model::chain::msg::{Caught, Fetch, Resume, Rows};
-use chainring_model::chain::{Cursor, Key, Msg, Row, Transfer};
+use chainring_model::chain::{Cursor, Key, Message, Row, Transfer};
 use chainring_model::kv::Table;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,14 +91,14 @@ fn transfer(fields: &Fields) -> Option<(u64, bool)> {
 }
 
 /// Checks that a message says of a copy only what the replica has saved.
-fn check_sent(call: &ReplicaCall<'_>, msg: &Msg, steps: &Steps) -> Verdict {
+fn check_sent(call: &ReplicaCall<'_>, msg: &Message, steps: &Steps) -> Verdict {
     let is_at = |since: &u64, place| {
         call.after.transfer == Some(Transfer::Learning { since: *since, place })
     };
     let is_specified = match msg {
-        Msg::Fetch(Fetch { since, after }) => is_at(since, Cursor::After(after.clone())),
-        Msg::Caught(Caught { since, done: true, .. }) => is_at(since, Cursor::Done),
-        Msg::Resume(Resume { upto, last, .. }) => call.request_at(*upto) == Some(*last),
+        Message::Fetch(Fetch { since, after }) => is_at(since, Cursor::After(after.clone())),
+        Message::Caught(Caught { since, done: true, .. }) => is_at(since, Cursor::Done),
+        Message::Resume(Resume { upto, last, .. }) => call.request_at(*upto) == Some(*last),
         _ => true,
     };
     if is_specified { Ok(()) } else { Err(steps.unsent(msg)) }
@@ -191,7 +191,8 @@ impl Learner<'_> {
                 let mut one = OneKey::new(&self.progress, key, &indexes, &[&from, &end]);
                 let (at, row) = receive(&mut one, page.since, page.committed);
                 let (from, end) = (one.place(&from), one.place(&end));
-                (one.state.page[(OWN, from, at)], one.state.shown[(at, row)]) = (true, true);
+                one.state.page[(OWN, from, at)] = !self.call.reads_ahead;
+                one.state.shown[(at, row)] = true;
                 ("take_page", one.state.take_page(NODE, from, end, at, row, drops), one)
             }
             Step::Change { since, index, at } => {

@@ -6,9 +6,8 @@ use super::copy::{self, Held, NODE, OWN, OneKey, Place, Progress, deleted_at, wr
 use super::entries::names;
 use super::slots::{self, recorded, slot};
 use crate::refinement::{Broken, Steps, Verdict};
-use chainring_model::chain::encoding::Message;
 use chainring_model::chain::msg::{Changes, Resumed, Rows};
-use chainring_model::chain::{Key, Msg, Row};
+use chainring_model::chain::{Key, Message, Row};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A call that sends a learner something.
@@ -23,11 +22,13 @@ pub(super) fn check(call: &ReplicaCall<'_>, steps: &mut Steps) -> Verdict {
     let progress = || Progress::of(&call.after, call.store);
     for msg in call.sent() {
         match (msg, &call.received) {
-            (Msg::Rows(page), _) => Tail { call, progress: progress(), steps }.check_page(page)?,
-            (Msg::Changes(it), _) => {
+            (Message::Rows(page), _) => {
+                Tail { call, progress: progress(), steps }.check_page(page)?
+            }
+            (Message::Changes(it), _) => {
                 Tail { call, progress: progress(), steps }.check_changes(it)?
             }
-            (Msg::Resumed(Resumed { goes_on: true, .. }), Some(Message::Resume(asked))) => {
+            (Message::Resumed(Resumed { goes_on: true, .. }), Some(Message::Resume(asked))) => {
                 let is_same = call.request_at(asked.upto) == Some(asked.last);
                 steps.of("copy").need("a learner resumes only from the same history", is_same)?;
             }
@@ -77,8 +78,12 @@ impl Tail<'_> {
         let (after, at, sent) = (one.place(&after), one.index(page.committed), one.index(sent));
         one.state.fetch[(OWN, after)] = matches!(&self.call.received, Some(Message::Fetch(asked))
             if (asked.since, &asked.after) == (page.since, &page.after));
-        self.steps.of("copy").take_once("send_page", one.state.send_page(NODE, after, true))?;
-        Ok(one.state.page[(OWN, after, at)] && one.state.shown[(at, sent)])
+        let is_answer =
+            !(self.call.reads_ahead && matches!(self.call.received, Some(Message::ReadAhead(_))));
+        self.steps
+            .of("copy")
+            .take_once("send_page", one.state.send_page(NODE, after, is_answer))?;
+        Ok((one.state.page[(OWN, after, at)] || !is_answer) && one.state.shown[(at, sent)])
     }
 
     fn check_changes(&mut self, changes: &Changes) -> Verdict {

@@ -6,7 +6,7 @@
 use super::REBOOTSTRAP;
 use super::numbering::Numbering;
 use crate::refinement::{Steps, Verdict};
-use chainring_model::chain::{Msg, Report, View};
+use chainring_model::chain::{Message, Report, View};
 use chainring_model::coordinator::{self, CoordinatorState};
 use chainring_spec::chain::Transfer;
 
@@ -20,7 +20,7 @@ pub(super) struct Known<'a> {
 impl<'a> Known<'a> {
     pub fn of<S>(
         state: &'a CoordinatorState<View, Report, S>,
-        messages: impl IntoIterator<Item = &'a Msg>,
+        messages: impl IntoIterator<Item = &'a Message>,
     ) -> Self {
         let (decided, reports) = (&state.decided, state.reports.values().collect());
         let mut known = Known { decided, views: vec![decided], reports };
@@ -33,14 +33,16 @@ impl<'a> Known<'a> {
         known
     }
 
-    fn add(&mut self, msg: &'a Msg) {
+    fn add(&mut self, msg: &'a Message) {
         use coordinator::Msg::{Accept, Install, Prepare, Promise, Report};
         match msg {
-            Msg::Views(Install(install)) => self.views.push(&install.view),
-            Msg::Views(Prepare(prepare)) => self.views.push(&prepare.decided),
-            Msg::Views(Promise(it)) => self.views.extend(it.accepted.as_ref().map(|(_, it)| it)),
-            Msg::Views(Accept(accept)) => self.views.push(&accept.view),
-            Msg::Views(Report(report)) => self.reports.push(report),
+            Message::Views(Install(install)) => self.views.push(&install.view),
+            Message::Views(Prepare(prepare)) => self.views.push(&prepare.decided),
+            Message::Views(Promise(it)) => {
+                self.views.extend(it.accepted.as_ref().map(|(_, it)| it))
+            }
+            Message::Views(Accept(accept)) => self.views.push(&accept.view),
+            Message::Views(Report(report)) => self.reports.push(report),
             _ => {}
         }
     }

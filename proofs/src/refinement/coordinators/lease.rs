@@ -4,7 +4,7 @@
 
 use super::is_majority;
 use crate::refinement::{Call, Event, Ranks, Steps, Verdict};
-use chainring_model::chain::{self, ChainActor, ChainState, Key, Lease, Msg, Row, Timer};
+use chainring_model::chain::{self, Actor, ActorState, Key, Lease, Message, Row, Timer};
 use chainring_model::store::Store;
 use chainring_model::{Mechanisms, coordinator};
 use chainring_spec::coordinators::{Epoch, Group, Heartbeat, Member, Node, Set, State, View};
@@ -27,10 +27,10 @@ struct LeaseCall<'a> {
 }
 
 pub fn map<S: Store<Key, Row>, M: Mechanisms>(
-    call: &Call<'_, ChainActor<S, M>>,
+    call: &Call<'_, Actor<S, M>>,
     steps: &mut Steps,
 ) -> Verdict {
-    let ChainState::Replica(after) = call.after else { return Ok(()) };
+    let ActorState::Replica(after) = call.after else { return Ok(()) };
     let boot = |store: Option<&S>| match store.and_then(|store| store.get(&Key::Started)) {
         Some(Row::Incarnation(boot)) => boot,
         _ => 0,
@@ -40,18 +40,18 @@ pub fn map<S: Store<Key, Row>, M: Mechanisms>(
         (Event::Start(store), _) => {
             (&Lease { boot: boot(*store), n: u64::MAX, ..Lease::default() }, &after.view)
         }
-        (_, ChainState::Replica(before)) => (&before.lease, &before.view),
+        (_, ActorState::Replica(before)) => (&before.lease, &before.view),
         _ => return Ok(()),
     };
     let (mut received, mut sent, mut timers) = (None, Vec::new(), Vec::new());
     match call.event {
-        Event::Deliver(src, Msg::Views(msg)) => received = Some((src, msg)),
+        Event::Deliver(src, Message::Views(msg)) => received = Some((src, msg)),
         Event::Timeout(Timer::Lapse(slot)) => timers.push((*slot, false)),
         _ => {}
     }
     for command in call.out {
         match command {
-            Command::Send(_, Msg::Views(coordinator::Msg::Heartbeat(beat))) => sent.push(beat),
+            Command::Send(_, Message::Views(coordinator::Msg::Heartbeat(beat))) => sent.push(beat),
             Command::SetTimer(Timer::Lapse(slot), _) => timers.push((*slot, true)),
             Command::CancelTimer(Timer::Lapse(slot)) => timers.push((*slot, false)),
             _ => {}

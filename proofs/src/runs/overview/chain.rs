@@ -1,7 +1,7 @@
 //! The overview of a chain.
 
 use super::{LogEntry, Node, Overview, holding, listed};
-use crate::chain::world::{Member, System, believed, coordinators, members, newest};
+use crate::chain::access::{Member, System, believed, coordinators, members, newest};
 use crate::picture::spelled;
 use chainring_commands::internal::cold;
 use chainring_model::chain::{Key, Row, View};

@@ -16,7 +16,7 @@ use crate::node::protocol::{Protocol, Role};
 use crate::status::DATA_DIFFERS;
 use crate::status::Learning;
 use chainring_commands::import_state::ImportState;
-use chainring_model::chain::{ChainState, Msg, Place as Progress, Report, Transfer, View};
+use chainring_model::chain::{ActorState, Message, Place as Progress, Report, Transfer, View};
 use chainring_runtime::driver::{Event, Step};
 pub(super) use monitor::ReplicaMonitor;
 use stateright::actor::Id;
@@ -212,7 +212,7 @@ impl Observe for ChainProtocol {
         step: &Step<'_, <Self as Protocol>::Actor>,
     ) {
         match step.state {
-            ChainState::Replica(replica) => {
+            ActorState::Replica(replica) => {
                 let has_diverged = replica.has_diverged();
                 let learning = learning(replica.transfer.as_ref()).filter(|_| !has_diverged);
                 let is_whole = learning.is_none() && !has_diverged;
@@ -240,7 +240,7 @@ impl Observe for ChainProtocol {
                     }
                 });
             }
-            ChainState::Coordinator(coordinator) => {
+            ActorState::Coordinator(coordinator) => {
                 notes.suspicions.observe(actor, step, &coordinator.suspects);
                 notes.waits(actor, step.now, &coordinator.unheard);
                 let unheard = coordinator.unheard.iter();
@@ -260,20 +260,23 @@ impl Observe for ChainProtocol {
                     status.joining.extend(joining.map(|(id, _)| *id));
                 });
             }
-            ChainState::Stopped => {
+            ActorState::Stopped => {
                 if let (Role::Replica, Event::Deliver { src, .. }) = (actor.config.role, step.event)
                 {
                     actor.update(|status| status.monitor.stop(*src));
                 }
             }
-            ChainState::Gateway(_) | ChainState::Script(_) => {}
+            _ => {}
         }
     }
 
     /// Skips per-operation messages. They change only the last log index, which is observed at the
-    /// next [`Msg::Durable`] anyway, once for many operations.
-    fn affects_status(msg: &Msg) -> bool {
-        !matches!(msg, Msg::Invoke(_) | Msg::Request(_) | Msg::Update(_) | Msg::Reply(_))
+    /// next [`Message::Synced`] anyway, once for many operations.
+    fn affects_status(msg: &Message) -> bool {
+        !matches!(
+            msg,
+            Message::Invoke(_) | Message::Request(_) | Message::Update(_) | Message::Reply(_)
+        )
     }
 }
 

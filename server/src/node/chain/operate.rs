@@ -19,7 +19,8 @@ use crate::node::protocol::Role;
 use crate::node::shaper::Heartbeats;
 use crate::resp::{Executor, Lines, MembershipRequest, Unready};
 use crate::status::NodeHealth;
-use chainring_model::chain::{Msg, View};
+use chainring_commands::Level;
+use chainring_model::chain::{Message, View};
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -77,7 +78,7 @@ impl Operate for ChainProtocol {
         leave::health(node, health);
     }
 
-    async fn audit(node: Arc<Context<Self>>, link: AuditLink<Msg>) -> u32 {
+    async fn audit(node: Arc<Context<Self>>, link: AuditLink<Message>) -> u32 {
         let Some(replica) = node.registry.with_role(Role::Replica).next().cloned() else {
             return std::future::pending().await;
         };
@@ -89,6 +90,8 @@ impl Operate for ChainProtocol {
     }
 
     async fn run_background(node: Arc<Context<Self>>) {
-        warnings::run(&node).await;
+        let replica = [node.node.replica()];
+        let levels = node.tell_level(Level::reads_pages_ahead, &replica, Message::Level);
+        tokio::join!(levels, warnings::run(&node));
     }
 }

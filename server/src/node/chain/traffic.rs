@@ -6,12 +6,13 @@ use super::machine::table;
 use super::observe::Snapshot;
 use crate::config::NodeConfig;
 use crate::node::protocol::{Needs, StoreOf, Traffic, Write};
+use crate::node::rivals::SharedTurns;
 use chainring_commands::{first_rows, long_string_len, trial_read};
 use chainring_model::busy::{Heard, Policy};
-use chainring_model::chain::{self, ChainState, GatewayState, Reads, ReplicaState, Report};
+use chainring_model::chain::{self, ActorState, Reads, Report, gateway, replica};
 use chainring_model::coordinator::{self, msg::Ask};
+use chainring_model::internal::{ChainShaper, Received};
 use chainring_model::kv::{Key, OpId, Table, Value};
-use chainring_model::shaping::ChainShaping;
 use chainring_runtime::driver::RequestId;
 use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
@@ -33,31 +34,37 @@ const RETRY_DELAY_PER_BYTE: Duration = Duration::from_nanos(125);
 const PREFETCHED_BYTES: usize = 512 << 10;
 
 impl Traffic for ChainProtocol {
-    type Shaping = ChainShaping;
+    type Shaper<R: Received<chain::Message> + Send> = ChainShaper<R>;
 
     const MOVES_OLD_VALUE: bool = false;
     const SERVES_BY_QUORUM: bool = false;
 
-    fn values(msg: &chain::Msg, mut each: impl FnMut(&[u8], usize)) {
+    fn shaper<R: Received<chain::Message> + Send>(_: &SharedTurns) -> ChainShaper<R> {
+        ChainShaper::new(None)
+    }
+
+    fn values(msg: &chain::Message, mut each: impl FnMut(&[u8], usize)) {
         let mut rows = |rows: &[(chain::Key, chain::Row)]| {
             for (key, bytes) in rows.iter().filter_map(|(key, row)| Self::value(key, row)) {
                 each(key, bytes);
             }
         };
         match msg {
-            chain::Msg::Rows(copied) => rows(&copied.rows),
-            chain::Msg::Changes(missed) => missed.changes.iter().for_each(|change| rows(change)),
+            chain::Message::Rows(copied) => rows(&copied.rows),
+            chain::Message::Changes(missed) => {
+                missed.changes.iter().for_each(|change| rows(change))
+            }
             // The sizes of a batch's values are recorded later, when the batch commits.
             _ => {}
         }
     }
 
-    fn written_values(msg: &chain::Msg, each: &mut dyn FnMut(&Value)) {
+    fn written_values(msg: &chain::Message, each: &mut dyn FnMut(&Value)) {
         match msg {
-            chain::Msg::Request(request) => {
+            chain::Message::Request(request) => {
                 request.op.batch().into_iter().flat_map(|batch| &batch.runs).for_each(each);
             }
-            chain::Msg::Update(update) => {
+            chain::Message::Update(update) => {
                 let writes = update.entry.op.effects().into_iter().flat_map(|it| &it.writes);
                 writes.filter_map(|(_, value)| value.as_ref()).for_each(each);
             }
@@ -65,40 +72,40 @@ impl Traffic for ChainProtocol {
         }
     }
 
-    fn purpose(msg: &chain::Msg) -> Purpose {
+    fn purpose(msg: &chain::Message) -> Purpose {
         match msg {
-            chain::Msg::Request(_) => Purpose::Request,
-            chain::Msg::Fetch(_) | chain::Msg::Caught(_) => Purpose::PageRequest,
-            chain::Msg::Rows(_) | chain::Msg::Changes(_) => Purpose::Page,
-            chain::Msg::Update(_) => Purpose::Log,
-            chain::Msg::Views(_) => Purpose::Urgent,
+            chain::Message::Request(_) => Purpose::Request,
+            chain::Message::Fetch(_) | chain::Message::Caught(_) => Purpose::PageRequest,
+            chain::Message::Rows(_) | chain::Message::Changes(_) => Purpose::Page,
+            chain::Message::Update(_) => Purpose::Log,
+            chain::Message::Views(_) => Purpose::Urgent,
             _ => Purpose::Other,
         }
     }
 
     fn replica_store(state: &Self::State) -> Option<&StoreOf<Self>> {
-        let ChainState::Replica(replica) = state else { return None };
+        let ActorState::Replica(replica) = state else { return None };
         Some(&replica.store)
     }
 
     fn release_stored(state: &mut Self::State) {
-        if let ChainState::Replica(replica) = state {
+        if let ActorState::Replica(replica) = state {
             replica.store.release_stored();
         }
     }
 
     /// Picks a replica's note to itself that an entry is synced. Without it nothing commits,
     /// wherever the replica is in the chain, and yet it answers its neighbours.
-    fn write(src: Id, dst: Id, msg: &chain::Msg) -> Option<Write> {
-        chain::encoding::is_synced(src, dst, msg).then_some(Write {
+    fn write(msg: &chain::Message) -> Option<Write> {
+        matches!(msg, chain::Message::Synced(_)).then_some(Write {
             rows: 1,
             bytes: 0,
             may_be_lost: false,
         })
     }
 
-    fn needs(msg: &chain::Msg) -> Option<Needs<Self>> {
-        let chain::Msg::Request(request) = msg else { return None };
+    fn needs(msg: &chain::Message) -> Option<Needs<Self>> {
+        let chain::Message::Request(request) = msg else { return None };
         let (batch, bytes) = (request.op.batch()?, request.op.bytes());
         let (mut keys, mut runs) = (Vec::new(), Vec::new());
         let mut add = |of, key: &[u8]| keys.push(chain::Key::Data(Key::of(table(of), key.into())));
@@ -129,13 +136,13 @@ impl Traffic for ChainProtocol {
 
     /// Builds a view request for the node's coordinator. It uses epoch 0 to force a reply, because
     /// a coordinator sends its view to any sender with an older epoch.
-    fn probe(node: &NodeConfig, _: u64) -> Option<(Id, chain::Msg)> {
+    fn probe(node: &NodeConfig, _: u64) -> Option<(Id, chain::Message)> {
         let ask = coordinator::Msg::Ask(Ask { epoch: 0 });
-        Some((node.coordinator_actor(), chain::Msg::Views(ask)))
+        Some((node.coordinator_actor(), chain::Message::Views(ask)))
     }
 
-    fn may_take_long(state: &Self::State, msg: &chain::Msg) -> bool {
-        matches!(state, ChainState::Replica(_)) && !matches!(msg, chain::Msg::Views(_))
+    fn may_take_long(state: &Self::State, msg: &chain::Message) -> bool {
+        matches!(state, ActorState::Replica(_)) && !matches!(msg, chain::Message::Views(_))
     }
 
     fn postpone(
@@ -146,7 +153,10 @@ impl Traffic for ChainProtocol {
         set: Range<Duration>,
     ) -> Option<Duration> {
         let bound = match (state, timer) {
-            (ChainState::Gateway(GatewayState { view, lanes, .. }), chain::Timer::Retry(lane)) => {
+            (
+                ActorState::Gateway(gateway::State { view, lanes, .. }),
+                chain::Timer::Retry(lane),
+            ) => {
                 let bytes = lanes.get(&lane)?.pending.as_ref()?.1.bytes();
                 let links = if view.head() == Some(policy.own) { 0 } else { view.chain.len() };
                 let transfers = RETRY_DELAY_PER_BYTE * bytes as u32 * links as u32;
@@ -154,28 +164,28 @@ impl Traffic for ChainProtocol {
             }
             _ => policy.bound,
         };
-        Policy { bound, ..*policy }.postpone_in_chain(heard, state, timer, set)
+        Policy { bound, ..*policy }.postpone_chain_timer(heard, state, timer, set)
     }
 
-    fn request(msg: &chain::Msg) -> Option<RequestId> {
-        let chain::Msg::Request(request) = msg else { return None };
+    fn request(msg: &chain::Message) -> Option<RequestId> {
+        let chain::Message::Request(request) = msg else { return None };
         let OpId { gateway, incarnation, lane, seq } = request.id;
         Some((gateway, u64::from(incarnation) << 32 | u64::from(lane), seq))
     }
 
-    fn is_heartbeat(msg: &chain::Msg) -> bool {
+    fn is_heartbeat(msg: &chain::Message) -> bool {
         use coordinator::Msg::{Heartbeat, Report as Reported};
-        matches!(msg, chain::Msg::Views(Heartbeat(_) | Reported(Report::Join)))
+        matches!(msg, chain::Message::Views(Heartbeat(_) | Reported(Report::Join)))
     }
 
-    fn asks_for_lease(msg: &chain::Msg) -> bool {
-        matches!(msg, chain::Msg::Views(coordinator::Msg::Heartbeat(_)))
+    fn asks_for_lease(msg: &chain::Message) -> bool {
+        matches!(msg, chain::Message::Views(coordinator::Msg::Heartbeat(_)))
     }
 
     /// Returns whether `later` supersedes a learner's `earlier` state transfer request. A learner
     /// retries every 50 ms, and a busy tail may take longer than that to answer each request.
-    fn repeats(earlier: &chain::Msg, later: &chain::Msg) -> bool {
-        use chain::Msg::{Caught, Fetch};
+    fn repeats(earlier: &chain::Message, later: &chain::Message) -> bool {
+        use chain::Message::{Caught, Fetch};
         match (earlier, later) {
             (Fetch(old), Fetch(new)) => old.since == new.since && old.after <= new.after,
             (Caught(old), Caught(new)) => {
@@ -185,16 +195,16 @@ impl Traffic for ChainProtocol {
         }
     }
 
-    fn defers(msg: &chain::Msg) -> bool {
-        matches!(msg, chain::Msg::Request(it) if it.op.is_read() && it.reads != Reads::Eventual)
+    fn defers(msg: &chain::Message) -> bool {
+        matches!(msg, chain::Message::Request(it) if it.op.is_read() && it.reads != Reads::Eventual)
     }
 
     /// Returns false just after a view change, while a member has no lease or a new tail is unsure
     /// of the commit index. The replica would ignore a read, and the gateway retries only after 200
     /// ms.
     fn is_ready(id: Id, state: &Self::State) -> bool {
-        let ChainState::Replica(replica) = state else { return true };
-        let ReplicaState { view, lease, committed, doubt, .. } = replica;
+        let ActorState::Replica(replica) = state else { return true };
+        let replica::State { view, lease, committed, doubt, .. } = replica;
         let lacks_lease = !lease.is_live() && !view.coordinators.is_empty();
         let doubts = committed < doubt && view.tail() == Some(id);
         !(lacks_lease && view.chain.contains(&id) || doubts)
@@ -203,13 +213,13 @@ impl Traffic for ChainProtocol {
     /// Returns the number of clients that wait for a write batch (one per element of `runs`). The
     /// head delays writes so that its successors receive them in a few large groups. Once as many
     /// clients' writes are queued as are in flight, few other clients are left to wait for.
-    fn work(msg: &chain::Msg) -> usize {
-        let chain::Msg::Request(request) = msg else { return 0 };
+    fn work(msg: &chain::Message) -> usize {
+        let chain::Message::Request(request) = msg else { return 0 };
         request.op.batch().filter(|batch| !batch.is_read).map_or(0, |batch| batch.runs.len())
     }
 
     fn under_way(id: Id, state: &Self::State) -> usize {
-        let ChainState::Replica(ReplicaState { view, window, .. }) = state else { return 0 };
+        let ActorState::Replica(replica::State { view, window, .. }) = state else { return 0 };
         if view.head() != Some(id) || window.bytes() >= PACED_BYTES {
             return 0;
         }
@@ -224,8 +234,8 @@ mod tests {
 
     #[test]
     fn only_a_request_of_the_same_transfer_that_is_as_far_replaces_another() {
-        let caught = |since, upto, done| chain::Msg::Caught(Caught { since, upto, done });
-        let fetch = |since, after| chain::Msg::Fetch(Fetch { since, after });
+        let caught = |since, upto, done| chain::Message::Caught(Caught { since, upto, done });
+        let fetch = |since, after| chain::Message::Fetch(Fetch { since, after });
         let key = || Some(chain::Key::Data("k".into()));
         for (earlier, later) in [
             (caught(3, 7, true), caught(3, 8, true)),

@@ -11,7 +11,6 @@ mod report;
 use super::{Context, Operate};
 use crate::config::{NodeConfig, Protocol};
 use crate::node::observe::ActorStatus;
-use crate::node::round_trips::RoundTrips;
 use crate::node::time::{Time, monotonic};
 use crate::node::topics::{CLOCKS, Listener};
 use crate::status::NodeHealth;
@@ -94,11 +93,7 @@ pub(crate) fn clock_listener() -> (Listener, Heard) {
 }
 
 /// Runs the actor that agrees on the time with other nodes, until the node stops.
-pub(crate) async fn watch_clocks<P: Operate>(
-    node: Arc<Context<P>>,
-    Heard(mut heard): Heard,
-    round_trips: Arc<RoundTrips>,
-) {
+pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut heard): Heard) {
     let (own, clocks, mut next_round) = (node.node.id, &node.clocks, Instant::now());
     let (mut actor, mut out) = (node.timekeeper(), Out::new());
     let mut state = Cow::<State>::Owned(actor.on_start(id(own), &None, &mut out));
@@ -124,7 +119,7 @@ pub(crate) async fn watch_clocks<P: Operate>(
             Some((peer, msg)) = heard.recv() => {
                 (actor.monotonic, actor.wall) = read_clocks(&node.dir);
                 if let Msg::Answer { sent, .. } = msg {
-                    node.note_round_trip(&round_trips, peer, actor.monotonic.saturating_sub(sent));
+                    node.note_round_trip(peer, actor.monotonic.saturating_sub(sent));
                 }
                 actor.on_msg(id(own), &mut state, id(peer), msg, &mut out);
             }
@@ -182,11 +177,13 @@ impl<P: Operate> Context<P> {
     }
 
     /// Records how long a peer took to answer.
-    fn note_round_trip(&self, round_trips: &RoundTrips, peer: u32, took: Micros) {
+    fn note_round_trip(&self, peer: u32, took: Micros) {
         let replica = self.with_roster(|it| it.node(peer).ok().map(NodeConfig::replica));
         if let (Some(replica), Ok(took)) = (replica, u64::try_from(took)) {
-            round_trips.note(replica, Duration::from_micros(took));
-            self.clients.iter().for_each(|client| client.set_round_trip(round_trips.farthest()));
+            self.round_trips.note(replica, Duration::from_micros(took));
+            self.clients
+                .iter()
+                .for_each(|client| client.set_round_trip(self.round_trips.farthest()));
         }
     }
 

@@ -9,10 +9,12 @@ use crate::node::level::NodeLevel;
 use crate::node::members::Membership;
 use crate::node::observe::{ActorStatus, Roster, StatusRegistry};
 use crate::node::protocol::Role;
+use crate::node::round_trips::RoundTrips;
 use crate::node::session::client::GatewayClient;
 use crate::resp::{Lines, Unready};
 use crate::status::MeasuredLink;
 use crate::tell;
+use chainring_commands::Level;
 use chainring_commands::limits::Limits;
 use chainring_commands::shard_map::{Base, Hashing};
 use chainring_runtime::clock::{BootClock, Clock};
@@ -23,7 +25,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The shared state of a running node.
 pub(crate) struct Context<P: Operate> {
@@ -40,6 +42,7 @@ pub(crate) struct Context<P: Operate> {
     pub level: Arc<NodeLevel>,
     pub inputs: Arc<InputSource>,
     pub activity: Arc<Activity>,
+    pub round_trips: Arc<RoundTrips>,
     pub registry: StatusRegistry<P>,
     pub transport: Arc<OnceLock<Transport>>,
     /// The node's users and TLS certificate.
@@ -75,6 +78,26 @@ pub(crate) struct Findings {
 }
 
 impl<P: Operate> Context<P> {
+    /// Tells the node's `actors` the feature level in use, once that has a feature. It repeats
+    /// that, because a full queue drops a message.
+    pub async fn tell_level(
+        &self,
+        has_feature: fn(Level) -> bool,
+        actors: &[Id],
+        message: fn(u32) -> P::Msg,
+    ) {
+        /// How often the actors are told.
+        const INTERVAL: Duration = Duration::from_secs(5);
+        self.level.reached(has_feature).await;
+        let Some(client) = self.clients.first() else { return };
+        loop {
+            for actor in actors {
+                client.send(*actor, message(self.level.in_use().number()));
+            }
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+
     /// Returns the sections of `INFO`.
     pub fn sections(&self) -> Vec<(String, Lines)> {
         let line = |name: &str, value: String| (name.to_string(), value);

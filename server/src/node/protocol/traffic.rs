@@ -3,9 +3,10 @@
 
 use super::{Protocol, StoreOf};
 use crate::config::NodeConfig;
+use crate::node::rivals::SharedTurns;
 use chainring_model::busy::{Heard, Policy};
+use chainring_model::internal::{Received, Shaper};
 use chainring_model::kv::Value;
-use chainring_model::shaping::Shaping;
 use chainring_runtime::driver::RequestId;
 use chainring_runtime::transport::Purpose;
 use stateright::actor::{Envelope, Id};
@@ -35,14 +36,19 @@ type Trial<P> = Box<dyn FnOnce(&StoreOf<P>) + Send>;
 /// Pure functions that classify a protocol's messages and rows, for size hints, liveness probes and
 /// traffic shaping.
 pub(crate) trait Traffic: Protocol {
-    /// The rules that fit the protocol to its links.
-    type Shaping: Shaping<Self::State, Self::Msg, Self::Timer> + Send;
+    /// The rules that fit the protocol to its links. They work with any `R`, and so can neither
+    /// make nor change a message.
+    type Shaper<R: Received<Self::Msg> + Send>: Shaper<Self::State, Self::Msg, Self::Timer, R>
+        + Send;
 
     /// Whether a write also transfers the key's previous value between nodes.
     const MOVES_OLD_VALUE: bool;
 
     /// Whether a majority of the members can serve requests while the coordinators are unreachable.
     const SERVES_BY_QUORUM: bool;
+
+    /// Creates a node's shaper, which notes other gateways' writes in `rivals`.
+    fn shaper<R: Received<Self::Msg> + Send>(rivals: &SharedTurns) -> Self::Shaper<R>;
 
     /// Calls `each` with the key and length of every value that a message carries to a replica.
     fn values(msg: &Self::Msg, each: impl FnMut(&[u8], usize));
@@ -60,7 +66,7 @@ pub(crate) trait Traffic: Protocol {
     fn release_stored(state: &mut Self::State);
 
     /// Describes a message to a replica, if delaying it slows clients' writes down.
-    fn write(src: Id, dst: Id, msg: &Self::Msg) -> Option<Write>;
+    fn write(msg: &Self::Msg) -> Option<Write>;
 
     /// Returns whether a message brings a member keys of which it was no replica. It is dropped
     /// while the disk has little room, or one failed node would make others fail.

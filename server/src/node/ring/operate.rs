@@ -29,11 +29,7 @@ use chainring_model::ring::{Message, Report, View};
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::task::JoinSet;
-
-/// How often a node repeats its feature level to its actors.
-const LEVEL_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Operate for RingProtocol {
     const SPREAD_ADVICE: &'static str = "give it nodes in as many zones as a key has replicas, \
@@ -165,18 +161,11 @@ impl Operate for RingProtocol {
     }
 }
 
-/// Tells the node's replica and gateway the feature level in use, once it allows groups. It repeats
-/// that, because a full queue drops a message.
+/// Tells the node's replica and gateway the feature level in use, once it allows groups.
 async fn tell_level(node: &Context<RingProtocol>) {
-    node.level.reached(Level::groups_keys).await;
-    let Some(client) = node.clients.first() else { return };
     let gateway = node.gateway(0).map(|gateway| gateway.config.id);
-    loop {
-        for actor in gateway.into_iter().chain([node.node.replica()]) {
-            client.send(actor, Message::Level(node.level.in_use().number()));
-        }
-        tokio::time::sleep(LEVEL_INTERVAL).await;
-    }
+    let actors = Vec::from_iter(gateway.into_iter().chain([node.node.replica()]));
+    node.tell_level(Level::groups_keys, &actors, Message::Level).await;
 }
 
 /// Explains to the operator why the ring is too small for a node to leave.

@@ -4,8 +4,9 @@
 use super::RingProtocol;
 use crate::config::NodeConfig;
 use crate::node::protocol::{Needs, StoreOf, Traffic, Write};
+use crate::node::rivals::SharedTurns;
 use chainring_model::busy::{Heard, Policy};
-use chainring_model::internal::{RingShaper, promised_by_quorum};
+use chainring_model::internal::{Received, RingShaper, promised_by_quorum};
 use chainring_model::kv;
 use chainring_model::kv::Value;
 use chainring_model::ring::msg::Scan;
@@ -19,10 +20,14 @@ use std::time::Duration;
 const SHORT_BYTES: usize = 64 << 10;
 
 impl Traffic for RingProtocol {
-    type Shaping = RingShaper;
+    type Shaper<R: Received<Message> + Send> = RingShaper<R, SharedTurns>;
 
     const MOVES_OLD_VALUE: bool = true;
     const SERVES_BY_QUORUM: bool = true;
+
+    fn shaper<R: Received<Message> + Send>(rivals: &SharedTurns) -> RingShaper<R, SharedTurns> {
+        RingShaper::new(rivals.clone())
+    }
 
     fn values(msg: &Self::Msg, mut each: impl FnMut(&[u8], usize)) {
         msg.proposals().iter().for_each(|accept| each(&accept.key, length(&accept.content)));
@@ -61,7 +66,7 @@ impl Traffic for RingProtocol {
         }
     }
 
-    fn write(_: Id, _: Id, msg: &Self::Msg) -> Option<Write> {
+    fn write(msg: &Self::Msg) -> Option<Write> {
         let (rows, bytes) = match msg {
             Message::Prepare(_) => (1, 0),
             Message::PrepareKeys(prepares) => {
@@ -159,7 +164,7 @@ mod tests {
         let id = kv::OpId { gateway: 9.into(), incarnation: 1, lane: 0, seq: 1 };
         let (key, ballot) = (kv::Key::from("k"), ring::Ballot::default());
         let write = |msg| {
-            let write = RingProtocol::write(0.into(), 1.into(), &msg);
+            let write = RingProtocol::write(&msg);
             write.map(|it| (it.rows, it.bytes, it.may_be_lost))
         };
         let accept = |bytes| {

@@ -223,6 +223,11 @@ impl<P: Traffic> GatewayClient<P> {
         (std::mem::take(&mut state.heard), std::mem::take(&mut state.has_written))
     }
 
+    /// Returns the id of the gateway.
+    pub fn gateway(&self) -> Id {
+        self.0.gateway
+    }
+
     /// Returns how long an operation may take once it was sent.
     pub fn deadline(&self) -> Duration {
         self.0.deadline
@@ -469,8 +474,8 @@ mod tests {
     use super::*;
     use crate::node::chain::ChainProtocol;
     use crate::node::protocol::StoreOf;
-    use crate::node::trace::ChainNode;
-    use chainring_model::chain::{Msg, Script};
+    use crate::node::trace::ChainRole;
+    use chainring_model::chain::{Message, Script};
     use chainring_model::session::Opened;
     use chainring_runtime::disk::MemoryDisk;
     use chainring_runtime::driver::Driver;
@@ -483,11 +488,11 @@ mod tests {
         let [gateway, id] = [0, 1].map(Id::from);
         let script = Script { gateway, reads: Reads::Any, lanes: Vec::new(), lists: None };
         let disk = MemoryDisk::<StoreOf<ChainProtocol>>::new();
-        let driver = Driver::new(gateway, ChainNode::Script(script), disk);
+        let driver = Driver::new(gateway, ChainRole::Script(script), disk);
         let courier = Arc::new(|_, _, _| ());
         let client =
             GatewayClient::new(id, (gateway, driver.inbox()), courier, Arc::default(), SOON);
-        client.deliver(gateway, Msg::Opened(Opened { incarnation: 1 }));
+        client.deliver(gateway, Message::Opened(Opened { incarnation: 1 }));
         client
     }
 

@@ -53,11 +53,11 @@ pub struct History {
     pub unsure: u64,
 }
 
-type ChainState = chain::ReplicaState<StoreOf<ChainProtocol>>;
+type ActorState = chain::replica::State<StoreOf<ChainProtocol>>;
 
 /// The recovered state of a chain or ring replica, from which its keys are read.
 pub(super) enum Keys {
-    Chain(Box<ChainState>),
+    Chain(Box<ActorState>),
     Ring(Id, Box<ring::AcceptorState<StoreOf<RingProtocol>>>),
 }
 
@@ -150,10 +150,10 @@ impl Rescue {
     }
 }
 
-fn of_chain(dir: &Path) -> Result<(Rescue, ChainState), StoresError> {
+fn of_chain(dir: &Path) -> Result<(Rescue, ActorState), StoresError> {
     let Found { store, cluster, id, chain, written } = find::<ChainProtocol>(dir)?;
     let replica = chain::Replica::new(chain::Timeouts::default());
-    let (state, unsure) = replica.rescue(id, store).ok_or_else(|| without_view(dir))?;
+    let (state, unsure) = replica.rescued(id, store).ok_or_else(|| without_view(dir))?;
     let rescue = Rescue {
         cluster,
         protocol: config::Protocol::Chain,

@@ -1,9 +1,11 @@
-//! Shows a replay's watcher a ring's steps as those of the released actors.
+//! Shows a replay's watcher the steps as those of the released actors.
 
-use super::{ChainNode, ReplayError, Replayed, RingRole, Watcher};
+use super::{ChainRole, ReplayError, Replayed, RingRole, Watcher};
 use super::{protocol, watch_chain, watch_ring};
 use crate::config::Protocol;
 use crate::node::protocol::Has;
+use chainring_model::chain::{self, ChainActor};
+use chainring_model::coordinator::{self, msg::Ask};
 use chainring_model::extension::Packet;
 use chainring_model::grouping::{Grouping, Single};
 use chainring_model::ring::encoding::Message;
@@ -12,6 +14,9 @@ use chainring_runtime::driver::{Event, Step};
 use chainring_runtime::store::LmdbStore;
 use stateright::actor::{Actor, Command, Id};
 use std::path::PathBuf;
+
+/// A [`ChainRole`] with the messages and states of earlier releases.
+pub type ChainNode = ChainActor<LmdbStore<chain::Key, chain::Row>, Has>;
 
 /// A [`RingRole`] with the messages and states of earlier releases.
 pub type RingNode = RingActor<LmdbStore<ring::Key, ring::Row>, Has>;
@@ -30,7 +35,7 @@ where
     W: Watcher<ChainNode> + Watcher<RingNode>,
 {
     match protocol(paths)? {
-        Protocol::Chain => watch_chain(paths, watcher),
+        Protocol::Chain => watch_chain(paths, &mut Released(watcher)),
         Protocol::Ring => watch_ring(paths, &mut Grouped(&mut ByKey(watcher))),
     }
 }
@@ -45,13 +50,46 @@ where
     W: Watcher<ChainNode> + Watcher<GroupingNode>,
 {
     match protocol(paths)? {
-        Protocol::Chain => watch_chain(paths, watcher),
+        Protocol::Chain => watch_chain(paths, &mut Released(watcher)),
         Protocol::Ring => watch_ring(paths, &mut Grouped(watcher)),
     }
 }
 
-/// Wraps a watcher of the actor that 0.1.10 ran. A message that it lacks is shown as one that has
-/// no effect.
+/// Wraps a watcher of a chain's released actor. It sees a page that is read ahead as one that the
+/// learner has asked for, and a new feature level as a message that has no effect.
+struct Released<'a>(&'a mut dyn Watcher<ChainNode>);
+
+impl Watcher<ChainRole> for Released<'_> {
+    fn starts(&mut self, process: u32, id: Id, actor: &ChainRole) {
+        self.0.starts(process, id, &actor.clone().into());
+    }
+
+    fn sees(&mut self, step: &Step<'_, ChainRole>, before: &<ChainRole as Actor>::State) {
+        let Step { id, now, event, state, out } = *step;
+        let event = &match event {
+            Event::Start { storage } => Event::Start { storage: storage.clone() },
+            Event::Timeout { timer } => Event::Timeout { timer: *timer },
+            Event::Random { .. } => Event::Random { random: () },
+            Event::Deliver { src, msg: chain::Message::ReadAhead(next) } => {
+                let src = before.view().and_then(chain::View::learner).unwrap_or(*src);
+                Event::Deliver { src, msg: chain::Msg::Fetch(next.clone()) }
+            }
+            Event::Deliver { src, msg } => {
+                let idle = chain::Msg::Views(coordinator::Msg::Ask(Ask { epoch: u64::MAX }));
+                Event::Deliver { src: *src, msg: msg.clone().try_into().unwrap_or(idle) }
+            }
+        };
+        let out = &Vec::from_iter(out.iter().filter_map(|command| match command {
+            Command::Send(dst, msg) => Some(Command::Send(*dst, msg.clone().try_into().ok()?)),
+            other => without_message(other),
+        }));
+        let state = &state.clone().into();
+        self.0.sees(&Step { id, now, event, state, out }, &before.clone().into());
+    }
+}
+
+/// Wraps a watcher of the ring's actor that 0.1.10 ran. A message that it lacks is shown as one
+/// that has no effect.
 struct Grouped<'a>(&'a mut dyn Watcher<GroupingNode>);
 
 impl Watcher<RingRole> for Grouped<'_> {
@@ -117,9 +155,9 @@ impl Watcher<GroupingNode> for ByKey<'_> {
     }
 }
 
-fn without_message<Old, New, S: Clone>(
-    command: &Command<Old, ring::Timer, (), S>,
-) -> Option<Command<New, ring::Timer, (), S>> {
+fn without_message<Old, New, Timer: Copy, S: Clone>(
+    command: &Command<Old, Timer, (), S>,
+) -> Option<Command<New, Timer, (), S>> {
     Some(match command {
         Command::SetTimer(timer, delay) => Command::SetTimer(*timer, delay.clone()),
         Command::CancelTimer(timer) => Command::CancelTimer(*timer),

@@ -58,22 +58,26 @@ fn write(seq: u64, key: &str) -> Entry {
     Entry { id: op_id(seq), key: "".into(), op }
 }
 
-fn read(keys: &[&str], reads: Reads) -> Msg {
+fn read(keys: &[&str], reads: Reads) -> Message {
     let op = Op::of_batch(Batch::reading(keys.iter().copied().map(Value::from).collect()));
-    Msg::Request(Request { id: op_id(9), key: "".into(), op, reads })
+    Message::Request(Request { id: op_id(9), key: "".into(), op, reads })
 }
 
-fn reply(seq: u64, replies: &[Option<&str>]) -> (usize, Msg) {
+fn reply(seq: u64, replies: &[Option<&str>]) -> (usize, Message) {
     let outcome = Outcome::of_runs(replies.iter().map(|reply| reply.map(Value::from)).collect());
-    (GATEWAY, Msg::Reply(Reply { id: op_id(seq), outcome }))
+    (GATEWAY, Message::Reply(Reply { id: op_id(seq), outcome }))
 }
 
 fn logged(head: &Tested, index: u64) -> Effects {
     head.knows().window.get(index).and_then(|entry| entry.op.effects()).expect("effects").clone()
 }
 
-fn passed_on(index: u64, entry: Entry) -> Msg {
-    Msg::Update(Update { term: TERM, index, entry })
+fn notice(index: u64, entry: Entry) -> Message {
+    Message::CommitNotice(Update { term: TERM, index, entry })
+}
+
+fn passed_on(index: u64, entry: Entry) -> Message {
+    Message::Update(Update { term: TERM, index, entry })
 }
 
 #[test]
@@ -171,10 +175,10 @@ fn effects_apply_when_they_commit_and_the_listener_is_told_then() {
     let part = row(Table::Parts, "w");
     let batch =
         executed(1, &[("w".into(), None), ("x".into(), Some("b")), (part.clone(), Some("c"))]);
-    assert_eq!(tail.hears(0, passed_on(1, batch.clone())), [(1, durable(TERM, 1))]);
+    assert_eq!(tail.hears(0, passed_on(1, batch.clone())), [(1, synced(TERM, 1))]);
     tail.hears(0, update(TERM, 2));
-    tail.hears(1, durable(TERM, 2));
-    let told = [(LISTENER, passed_on(1, batch)), reply(1, &[Some("ok")]), (0, ack(1))];
+    tail.hears(1, synced(TERM, 2));
+    let told = [(LISTENER, notice(1, batch)), reply(1, &[Some("ok")]), (0, ack(1))];
     assert_eq!(tail.hears(0, durable(TERM, 1)), told);
     let saved = |key: kv::Key| tail.saved(Key::Data(key));
     let written = |value: &str| Some(Row::Data { index: 1, value: value.into() });
@@ -190,8 +194,7 @@ fn effects_apply_when_they_commit_and_the_listener_is_told_then() {
 fn an_acknowledgement_tells_the_listener_of_each_batch_in_order() {
     let mut head = member(0, []);
     (1..=3).for_each(|seq| drop(head.writes(write(seq, "x"))));
-    let told =
-        |index| (LISTENER, passed_on(index, head.knows().window.get(index).unwrap().clone()));
+    let told = |index| (LISTENER, notice(index, head.knows().window.get(index).unwrap().clone()));
     let told = [told(1), told(2)];
     assert_eq!(head.hears(1, ack(2)), told);
 }
@@ -203,7 +206,7 @@ fn the_same_batch_with_other_effects_replaces_the_rest_of_the_log() {
         tail.hears(0, passed_on(index, executed(index, &[("x".into(), Some("b"))])));
     }
     let (term, entry) = (Term { boot: 2, last: 2, ..TERM }, executed(1, &[("x".into(), None)]));
-    tail.hears(0, Msg::Update(Update { term, index: 1, entry }));
+    tail.hears(0, Message::Update(Update { term, index: 1, entry }));
     assert_eq!(tail.log(), [1]);
 }
 
@@ -269,12 +272,12 @@ fn a_replica_outside_the_chain_redirects_a_read_batch() {
     let read =
         request(Entry { id: op_id(1), key: "".into(), op: Op::of_batch(Batch::reading(vec![])) });
     let sent = started(replica(), 1, view.clone(), []).hears(GATEWAY, read);
-    assert_eq!(sent, [(GATEWAY, Msg::Redirect(crate::chain::msg::Redirect { view }))]);
+    assert_eq!(sent, [(GATEWAY, Message::Redirect(crate::chain::msg::Redirect { view }))]);
 }
 
 #[test]
 fn a_replica_outside_the_chain_answers_no_eventual_read() {
     let mut outside = started(replica().executing(&Appends), 1, view(5, &[0], None), []);
     let sent = outside.hears(GATEWAY, read(&["x"], Reads::Eventual));
-    assert!(matches!(sent[..], [(GATEWAY, Msg::Redirect(_))]), "{sent:?}");
+    assert!(matches!(sent[..], [(GATEWAY, Message::Redirect(_))]), "{sent:?}");
 }

@@ -15,8 +15,8 @@ fn after(key: &str) -> Option<Key> {
     Some(Key::Data(key.into()))
 }
 
-fn fetch(since: u64, after: Option<Key>) -> Msg {
-    Msg::Fetch(Fetch { since, after })
+fn fetch(since: u64, after: Option<Key>) -> Message {
+    Message::Fetch(Fetch { since, after })
 }
 
 /// Returns a non-final page of rows, as read by a tail with commit index 3.
@@ -25,8 +25,8 @@ fn part<const N: usize>(after: Option<Key>, rows: [(Key, Row); N]) -> Rows {
 }
 
 /// Returns the `Changes` of one entry that wrote these rows.
-fn change<const N: usize>(from: u64, rows: [(Key, Row); N]) -> Msg {
-    Msg::Changes(Changes { since: 5, from, changes: vec![rows.into()] })
+fn change<const N: usize>(from: u64, rows: [(Key, Row); N]) -> Message {
+    Message::Changes(Changes { since: 5, from, changes: vec![rows.into()] })
 }
 
 #[test]
@@ -47,11 +47,11 @@ fn a_learner_removes_all_that_it_held_before_it_fetches() {
 fn a_learner_asks_for_more_at_once_and_again_while_nothing_comes() {
     let mut learner = learner(Cursor::After(None), []);
     let asks = [(TAIL, fetch(5, after("a"))), (TAIL, caught(3, false))];
-    assert_eq!(learner.hears(TAIL, Msg::Rows(part(None, [data("a", 1)]))), asks);
+    assert_eq!(learner.hears(TAIL, Message::Rows(part(None, [data("a", 1)]))), asks);
     assert_eq!(learner.knows().retained, 4, "a scan brings no log");
     assert_eq!(learner.fires(Timer::Learn), asks);
     assert_eq!(learner.fires(Timer::Learn), asks);
-    let last = Msg::Rows(Rows { last: true, ..part(after("a"), []) });
+    let last = Message::Rows(Rows { last: true, ..part(after("a"), []) });
     assert_eq!(learner.hears(TAIL, last), [(TAIL, caught(3, true))]);
     assert_eq!(learner.hears(TAIL, change(4, [data("a", 4)])), [(TAIL, caught(4, true))]);
     assert_eq!(learner.knows().retained, 5, "nor does a change without the entry's own row");
@@ -63,7 +63,7 @@ fn a_learner_with_a_log_asks_about_it_in_the_next_view_too() {
     let next = view(6, &[TAIL], Some((2, 5)));
     learner.installs(next.clone());
     assert_eq!(learner.saved(Key::View), Some(Row::View(next)));
-    assert!(matches!(learner.fires(Timer::Resend)[..], [(TAIL, Msg::Unsure(_))]));
+    assert!(matches!(learner.fires(Timer::Resend)[..], [(TAIL, Message::CommitQuery(_))]));
 }
 
 #[test]
@@ -71,9 +71,9 @@ fn a_learner_accepts_only_its_tails_messages_of_this_transfer() {
     for (src, since, is_heeded) in [(TAIL, 5, true), (TAIL, 4, false), (STRANGER, 5, false)] {
         let changes = vec![vec![data("x", 1)]];
         for (place, msg) in [
-            (Cursor::Resuming, Msg::Resumed(Resumed { since, goes_on: true })),
-            (Cursor::After(None), Msg::Rows(Rows { since, ..part(None, [data("x", 1)]) })),
-            (Cursor::Done, Msg::Changes(Changes { since, from: 1, changes })),
+            (Cursor::Resuming, Message::Resumed(Resumed { since, goes_on: true })),
+            (Cursor::After(None), Message::Rows(Rows { since, ..part(None, [data("x", 1)]) })),
+            (Cursor::Done, Message::Changes(Changes { since, from: 1, changes })),
         ] {
             assert_eq!(learner(place, []).ignores(src, msg.clone()), !is_heeded, "{src} {msg:?}");
         }
@@ -82,7 +82,7 @@ fn a_learner_accepts_only_its_tails_messages_of_this_transfer() {
 
 #[test]
 fn changes_of_nothing_are_not_answered() {
-    let nothing = Msg::Changes(Changes { since: 5, from: 1, changes: Vec::new() });
+    let nothing = Message::Changes(Changes { since: 5, from: 1, changes: Vec::new() });
     assert!(learner(Cursor::Done, []).ignores(TAIL, nothing));
 }
 
@@ -106,7 +106,7 @@ fn a_learner_takes_no_changes_while_it_has_a_log() {
 
 #[test]
 fn a_learner_asks_to_go_on_only_from_a_whole_copy_whose_last_entry_it_can_name() {
-    let resume = Msg::Resume(Resume { since: 7, upto: 3, last: op_id(3) });
+    let resume = Message::Resume(Resume { since: 7, upto: 3, last: op_id(3) });
     for (place, log, asks) in [
         (Cursor::Done, Some(3), resume),
         (Cursor::Done, None, fetch(7, None)),
@@ -121,7 +121,7 @@ fn a_learner_asks_to_go_on_only_from_a_whole_copy_whose_last_entry_it_can_name()
 #[test]
 fn a_learner_that_may_go_on_needs_no_scan() {
     let mut learner = learner(Cursor::Resuming, history(3, [3]));
-    let resumed = Msg::Resumed(Resumed { since: 5, goes_on: true });
+    let resumed = Message::Resumed(Resumed { since: 5, goes_on: true });
     assert_eq!(learner.hears(TAIL, resumed), [(TAIL, caught(3, true))]);
 }
 
@@ -129,7 +129,7 @@ fn a_learner_that_may_go_on_needs_no_scan() {
 fn a_part_that_was_read_before_a_delete_does_not_bring_the_key_back() {
     let mut learner = learner(Cursor::After(after("a")), history(3, []));
     learner.hears(TAIL, change(4, [tombstone("b", 4)]));
-    learner.hears(TAIL, Msg::Rows(part(after("a"), [data("b", 2)])));
+    learner.hears(TAIL, Message::Rows(part(after("a"), [data("b", 2)])));
     assert_eq!(learner.saved(Key::Data("b".into())), None);
     assert_eq!(learner.saved(Key::Tombstone("b".into())), None, "the scan has passed it");
 }
@@ -142,9 +142,9 @@ fn a_tombstone_is_kept_for_an_absent_key_until_the_next_part() {
         learner.hears(TAIL, change(index, [row]));
     }
     assert_eq!(kept(&learner), [true, false]);
-    learner.hears(TAIL, Msg::Rows(part(after("a"), [data("b", 1)])));
+    learner.hears(TAIL, Message::Rows(part(after("a"), [data("b", 1)])));
     assert_eq!(kept(&learner), [false, false]);
-    learner.hears(TAIL, Msg::Rows(Rows { last: true, ..part(after("b"), []) }));
+    learner.hears(TAIL, Message::Rows(Rows { last: true, ..part(after("b"), []) }));
     learner.hears(TAIL, change(4, [tombstone("z", 4)]));
     assert_eq!(kept(&learner), [false, false], "no part follows the last");
 }
@@ -196,7 +196,7 @@ fn a_learner_counts_keys_and_no_parts_and_keeps_tombstones_of_both_until_the_nex
     assert_eq!(learner.knows().keys, 2);
     learner.hears(TAIL, change(2, [machine_tombstone(&key), machine_tombstone(&other)]));
     assert_eq!(learner.knows().keys, 1);
-    learner.hears(TAIL, Msg::Rows(part(after("a"), [machine_data(&key)])));
+    learner.hears(TAIL, Message::Rows(part(after("a"), [machine_data(&key)])));
     let rows = [machine_data(&key), machine_tombstone(&key), machine_tombstone(&other)];
     assert_eq!(rows.map(|(key, _)| learner.saved(key)), [None, None, None]);
 }
@@ -214,10 +214,10 @@ fn a_learner_is_whole_when_it_has_committed_what_the_tail_had_for_its_newest_row
         assert_eq!(again.knows().learns(2.into()), Some((7, &Cursor::Resuming)));
         again.knows().is_whole()
     };
-    learner.hears(TAIL, Msg::Rows(part(None, [data("a", 1)])));
+    learner.hears(TAIL, Message::Rows(part(None, [data("a", 1)])));
     assert_eq!(learner.saved(Key::Log(0)), None, "the first part is of its own index");
     let last = Rows { last: true, committed: 6, ..part(after("a"), [data("b", 6)]) };
-    learner.hears(TAIL, Msg::Rows(last));
+    learner.hears(TAIL, Message::Rows(last));
     for (index, tail, whole) in
         [(4, 5, false), (5, 5, false), (6, 6, true), (7, 8, false), (8, 8, true)]
     {
@@ -230,7 +230,7 @@ fn a_learner_is_whole_when_it_has_committed_what_the_tail_had_for_its_newest_row
 #[test]
 fn a_learner_without_a_machine_keeps_no_index_to_wait_for() {
     let mut learner = learner(Cursor::After(after("a")), []);
-    learner.hears(TAIL, Msg::Rows(part(after("a"), [data("b", 3)])));
+    learner.hears(TAIL, Message::Rows(part(after("a"), [data("b", 3)])));
     assert_eq!(learner.saved(Key::Log(0)), None);
 }
 
@@ -241,4 +241,15 @@ fn a_learner_retains_the_keys_of_a_batch_and_no_other_row_of_the_log() {
     learner.hears(TAIL, change(1, [(Key::Log(1), own.clone())]));
     assert_eq!(learner.saved(Key::Log(1)), Some(own));
     assert_eq!(learner.knows().held.bytes, 2 * crate::chain::retained_bytes(&"x".into()));
+}
+
+#[test]
+fn a_learner_refuses_a_page_that_is_older_than_it_if_pages_are_read_ahead() {
+    for (reads_ahead, read_at, refuses) in [(true, 2, true), (true, 3, false), (false, 2, false)] {
+        let rows = history(3, []).into_iter().chain([learning(Cursor::After(after("a")))]);
+        let view = view(5, &[0, TAIL], Some((2, 5)));
+        let learner = started(replica().reading_ahead(reads_ahead), 2, view, rows);
+        let page = Rows { committed: read_at, ..part(after("a"), [data("b", 1)]) };
+        assert_eq!(learner.ignores(TAIL, Message::Rows(page)), refuses);
+    }
 }

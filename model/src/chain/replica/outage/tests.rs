@@ -86,8 +86,8 @@ fn a_tail_without_a_head_answers_a_learner_that_would_resume() {
         let rows = history(1, [1]).into_iter().chain([pending]);
         let mut tail = started(retaining(8).copies(2), TAIL, two(), rows);
         (0..2).for_each(|_| _ = tail.fires(Timer::Resend));
-        let resume = Msg::Resume(Resume { since: 5, upto, last: op_id(upto) });
-        let resumed = Msg::Resumed(Resumed { since: 5, goes_on });
+        let resume = Message::Resume(Resume { since: 5, upto, last: op_id(upto) });
+        let resumed = Message::Resumed(Resumed { since: 5, goes_on });
         assert_eq!(tail.hears(LEARNER, resume), [(LEARNER, resumed)]);
     }
 }
@@ -108,7 +108,7 @@ fn a_learner_that_lags_is_told_what_is_committed_where_the_head_may_be_down() {
 fn a_learner_reports_the_log_of_a_final_term_and_commits_it_only_when_it_is_told() {
     let mut learner = learner(2, Cursor::Done);
     learner.hears(TAIL, update(CLOSED, 2));
-    assert_eq!(learner.hears(LEARNER, durable(CLOSED, 2)), []);
+    assert_eq!(learner.hears(LEARNER, synced(CLOSED, 2)), []);
     for _ in 0..2 {
         assert_eq!(learner.fires(Timer::Learn), [(TAIL, caught(2, true))]);
     }
@@ -121,7 +121,7 @@ fn a_learner_takes_the_log_of_a_final_term_even_beyond_its_window() {
     let rows = history(1, []).into_iter().chain([learning(Cursor::Done)]);
     let mut learner = started(replica().copies(2).window(1), LEARNER, two(), rows);
     for index in [2, 3] {
-        let logged = [(LEARNER, durable(CLOSED, index))];
+        let logged = [(LEARNER, synced(CLOSED, index))];
         assert_eq!(learner.hears(TAIL, update(CLOSED, index)), logged);
     }
 }
@@ -158,7 +158,7 @@ fn a_member_that_waits_for_its_successor_is_not_soothed_by_the_tail() {
 fn lowering_min_copies_during_a_handover_allows_no_stale_read() {
     let (mut tail, mut learner) = (tail(2, two(), 2), learner(1, Cursor::Done));
     assert!(!is_ready(&mut tail, 1));
-    tail.actor = ChainActor::Replica(retaining(8).copies(1));
+    tail.actor = Actor::Replica(retaining(8).copies(1));
     tail.restart();
     let ready = (COORDINATOR, report(Report::Ready { since: 5 }));
     let becomes_ready = (0..5).any(|_| {
@@ -175,7 +175,7 @@ fn lowering_min_copies_during_a_handover_allows_no_stale_read() {
     learner.gets_grant_of(COORDINATOR);
     let read = request(crate::chain::Entry { op: crate::kv::Op::Get, ..entry(9) });
     let sent = learner.hears(GATEWAY, read);
-    assert!(!sent.iter().any(|(_, msg)| matches!(msg, Msg::Reply(_))), "{sent:?}");
+    assert!(!sent.iter().any(|(_, msg)| matches!(msg, Message::Reply(_))), "{sent:?}");
     assert_eq!(learner.knows().doubt, 3);
 }
 
@@ -192,7 +192,7 @@ fn a_tail_that_is_not_in_doubt_lets_a_learner_resume_before_a_single_operation()
     tail.hears(0, ack(3));
     tail.hears(0, update(Term { last: 3, ..TERM }, 4));
     assert_eq!(tail.knows().window.len(), 1);
-    let resume = Msg::Resume(Resume { since: 5, upto: 3, last: op_id(3) });
-    let resumed = Msg::Resumed(Resumed { since: 5, goes_on: true });
+    let resume = Message::Resume(Resume { since: 5, upto: 3, last: op_id(3) });
+    let resumed = Message::Resumed(Resumed { since: 5, goes_on: true });
     assert_eq!(tail.hears(LEARNER, resume), [(LEARNER, resumed)]);
 }

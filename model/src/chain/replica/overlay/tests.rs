@@ -40,7 +40,7 @@ impl Dice {
 
 /// A replica's state, and the rows expected without and with its uncommitted entries applied.
 struct Case {
-    state: ReplicaState<Ours>,
+    state: State<Ours>,
     committed: Map,
     overlaid: Map,
     written: Vec<kv::Key>,

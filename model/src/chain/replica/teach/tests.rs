@@ -11,12 +11,12 @@ fn tail(replica: Replica<Ours>, rows: impl IntoIterator<Item = (Key, Row)>) -> T
     started(replica, 0, view(5, &[0], Some((LEARNER, 5))), rows)
 }
 
-fn fetch(after: Option<Key>) -> Msg {
-    Msg::Fetch(Fetch { since: 5, after })
+fn fetch(after: Option<Key>) -> Message {
+    Message::Fetch(Fetch { since: 5, after })
 }
 
-fn resume(upto: u64) -> Msg {
-    Msg::Resume(Resume { since: 5, upto, last: op_id(upto) })
+fn resume(upto: u64) -> Message {
+    Message::Resume(Resume { since: 5, upto, last: op_id(upto) })
 }
 
 fn lane(number: u32) -> (Key, Row) {
@@ -31,7 +31,7 @@ fn parts(mut tail: Tested) -> Vec<usize> {
     let (mut after, mut sizes) = (None, Vec::new());
     loop {
         let sent = tail.hears(LEARNER, fetch(after));
-        let [(LEARNER, Msg::Rows(part))] = &sent[..] else { panic!("{sent:?}") };
+        let [(LEARNER, Message::Rows(part))] = &sent[..] else { panic!("{sent:?}") };
         sizes.push(part.rows.len());
         if part.last {
             return sizes;
@@ -43,7 +43,9 @@ fn parts(mut tail: Tested) -> Vec<usize> {
 /// Returns the number of entries in the first `Changes` for a learner at index 0.
 fn told(mut tail: Tested) -> usize {
     let sent = tail.hears(LEARNER, caught(0, false));
-    let [(LEARNER, Msg::Changes(Changes { changes, .. }))] = &sent[..] else { panic!("{sent:?}") };
+    let [(LEARNER, Message::Changes(Changes { changes, .. }))] = &sent[..] else {
+        panic!("{sent:?}")
+    };
     changes.len()
 }
 
@@ -104,7 +106,7 @@ fn a_learner_that_has_caught_up_is_told_of_the_next_entry_unasked() {
     for (retained, own) in [(0, None), (8, Some(touched(1)))] {
         let mut tail = tail(retaining(retained), []);
         let changes = vec![[data("x", 1), lane(0)].into_iter().chain(own).collect()];
-        let changes = Msg::Changes(Changes { since: 5, from: 1, changes });
+        let changes = Message::Changes(Changes { since: 5, from: 1, changes });
         assert_eq!(tail.writes(entry(1)), [(GATEWAY, done(1)), (LEARNER, changes)]);
         assert_eq!(tail.writes(entry(2)), [(GATEWAY, done(2))], "the learner is behind now");
     }
@@ -139,7 +141,7 @@ fn a_tail_retains_nothing_for_its_learner_that_the_learner_has_committed() {
 fn a_learner_goes_on_only_where_the_tail_retains_its_last_entry_and_all_since() {
     let mut tail = tail(retaining(8), history(5, [1, 4, 5]));
     for (upto, goes_on) in [(1, false), (3, false), (4, true), (5, true), (6, false)] {
-        let resumed = Msg::Resumed(Resumed { since: 5, goes_on });
+        let resumed = Message::Resumed(Resumed { since: 5, goes_on });
         assert_eq!(tail.hears(LEARNER, resume(upto)), [(LEARNER, resumed)], "{upto}");
     }
 }
@@ -149,7 +151,7 @@ fn a_tail_in_doubt_does_not_force_a_full_copy() {
     let mut tail = started(retaining(8), 2, view(5, &[0, 2], Some((LEARNER, 5))), history(0, [1]));
     assert_eq!(tail.hears(LEARNER, resume(1)), []);
     tail.hears(0, ack(1));
-    let resumed = Msg::Resumed(Resumed { since: 5, goes_on: true });
+    let resumed = Message::Resumed(Resumed { since: 5, goes_on: true });
     assert_eq!(tail.hears(LEARNER, resume(1)), [(LEARNER, resumed)]);
 }
 
@@ -185,7 +187,9 @@ fn a_tail_passes_its_window_on_when_it_hands_over_and_not_before() {
 /// Returns the changes for a learner that has caught up to `upto`.
 fn changes(tail: &mut Tested, upto: u64) -> Vec<Vec<(Key, Row)>> {
     let sent = tail.hears(LEARNER, caught(upto, false));
-    let [(LEARNER, Msg::Changes(Changes { changes, .. }))] = &sent[..] else { panic!("{sent:?}") };
+    let [(LEARNER, Message::Changes(Changes { changes, .. }))] = &sent[..] else {
+        panic!("{sent:?}")
+    };
     changes.clone()
 }
 
@@ -282,4 +286,27 @@ fn longer_changes_stay_within_what_any_peer_accepts() {
         let rows = rows.chain([(Key::Committed, Row::Committed { index: 3, keys: 3 })]);
         assert_eq!(told(tail(replica().changes_bytes(4 << 20), rows)), entries);
     }
+}
+
+#[test]
+fn a_tail_reads_ahead_from_level_3_until_its_last_page() {
+    let rows = [data("a", 1), data("b", 1)];
+    let next = Fetch { since: 5, after: Some(data("a", 1).0) };
+    let ahead = Message::ReadAhead(next.clone());
+    for (has_feature, level, reads_ahead) in [(false, 3, false), (true, 2, false), (true, 3, true)]
+    {
+        let mut tail = tail(replica().parts(1).reading_ahead(has_feature), rows.clone());
+        tail.hears(GATEWAY, Message::Level(level));
+        tail.hears(GATEWAY, Message::Level(1));
+        let sent = tail.hears(LEARNER, fetch(None));
+        assert_eq!(sent[1..], [(0, ahead.clone())][..usize::from(reads_ahead)]);
+    }
+    let mut tail = tail(replica().parts(1).reading_ahead(true).at_level(3), rows);
+    assert!(tail.ignores(LEARNER, ahead.clone()));
+    assert!(tail.ignores(0, Message::ReadAhead(Fetch { since: 4, ..next.clone() })));
+    let page = tail.hears(0, ahead.clone());
+    assert!(matches!(page[..], [(LEARNER, Message::Rows(Rows { last: true, .. }))]), "{page:?}");
+    assert_eq!(tail.hears(LEARNER, Message::Fetch(next)), page);
+    tail.hears(LEARNER, caught(0, true));
+    assert!(tail.ignores(0, ahead));
 }

@@ -9,11 +9,11 @@ fn member(own: usize, entries: u64) -> Tested {
     started(replica(), own, view(5, &[0, 1, 2], Some((3, 5))), history(0, 1..=entries))
 }
 
-fn missing(next: u64) -> Msg {
-    Msg::Missing(Missing { epoch: 5, next })
+fn missing(next: u64) -> Message {
+    Message::Missing(Missing { epoch: 5, next })
 }
 
-const UNSURE: Msg = Msg::Unsure(Unsure { epoch: 5 });
+const UNSURE: Message = Message::CommitQuery(Unsure { epoch: 5 });
 
 /// Returns the number of resends before a replica reports its successor as silent, if it ever does.
 fn max_unheard(replica: &mut Tested) -> Option<u32> {
@@ -26,11 +26,11 @@ fn updates_travel_ahead_of_the_disks_and_wait_for_no_timer() {
     for index in [1, 2] {
         assert_eq!(
             middle.hears(0, update(TERM, index)),
-            [(2, update(TERM, index)), (1, durable(TERM, index))]
+            [(2, update(TERM, index)), (1, synced(TERM, index))]
         );
     }
     assert_eq!(middle.hears(0, durable(TERM, 2)), []);
-    assert_eq!(middle.hears(1, durable(TERM, 2)), [(2, durable(TERM, 2))]);
+    assert_eq!(middle.hears(1, synced(TERM, 2)), [(2, durable(TERM, 2))]);
     assert_eq!(middle.hears(2, ack(2)), [(0, ack(2))]);
 }
 
@@ -39,7 +39,7 @@ fn a_tail_replies_and_acknowledges_when_all_disks_have_an_entry() {
     let mut tail = started(replica(), 1, view(5, &[0, 1], None), []);
     tail.hears(0, update(TERM, 1));
     assert_eq!(tail.timer(&Timer::Resend), None, "it has no successor to wait for");
-    assert_eq!(tail.hears(1, durable(TERM, 1)), []);
+    assert_eq!(tail.hears(1, synced(TERM, 1)), []);
     assert_eq!(tail.hears(0, durable(TERM, 1)), [(GATEWAY, done(1)), (0, ack(1))]);
 }
 
@@ -63,15 +63,15 @@ fn a_gap_is_asked_for_when_it_appears_and_when_it_is_filled() {
     tail.hears(1, update(TERM, 1));
     assert_eq!(tail.hears(1, update(TERM, 3)), [(1, missing(2))]);
     assert_eq!(tail.hears(1, update(TERM, 4)), []);
-    assert_eq!(tail.hears(1, update(TERM, 2)), [(2, durable(TERM, 2)), (1, missing(3))]);
-    assert_eq!(tail.hears(1, update(TERM, 3)), [(2, durable(TERM, 3))]);
+    assert_eq!(tail.hears(1, update(TERM, 2)), [(2, synced(TERM, 2)), (1, missing(3))]);
+    assert_eq!(tail.hears(1, update(TERM, 3)), [(2, synced(TERM, 3))]);
 }
 
 #[test]
 fn a_full_window_takes_the_next_entry_only_after_a_commit() {
     let mut middle = started(replica().window(2), 1, view(5, &[0, 1, 2], None), history(0, 1..=2));
     let term = Term { last: 2, ..TERM };
-    let taken = |index| [(2, update(term, index)), (1, durable(term, index))];
+    let taken = |index| [(2, update(term, index)), (1, synced(term, index))];
     for index in [1, 2] {
         assert_eq!(middle.hears(0, update(term, index)), taken(index), "it is in the log already");
     }
@@ -95,7 +95,10 @@ fn a_window_of_long_values_is_sent_again_in_part() {
         head.writes(long_entry(seq, RESEND_BYTES * 2 / 3));
     }
     let sent = head.fires(Timer::Resend);
-    assert!(matches!(sent[..], [(1, Msg::Update(_)), (1, Msg::Update(_)), (1, Msg::Durable(_))]));
+    assert!(matches!(
+        sent[..],
+        [(1, Message::Update(_)), (1, Message::Update(_)), (1, Message::Durable(_))]
+    ));
 }
 
 #[test]
@@ -171,7 +174,7 @@ fn in_a_new_term_an_entry_counts_when_the_head_has_resent_it() {
     middle.hears(0, update(term, 1));
     assert_eq!(middle.log(), [1, 2, 3], "the head has lost the last one");
     assert_eq!(middle.fires(Timer::Resend), [(2, update(term, 1)), (2, durable(term, 0))]);
-    middle.hears(0, Msg::Update(Update { term, index: 2, entry: entry(9) }));
+    middle.hears(0, Message::Update(Update { term, index: 2, entry: entry(9) }));
     assert_eq!(middle.log(), [1, 2], "another entry replaces all from its index on");
 }
 
@@ -221,12 +224,13 @@ fn a_sync_counts_only_in_the_current_term_and_never_backwards() {
     for index in 1..=3 {
         middle.hears(0, update(TERM, index));
     }
-    assert_eq!(middle.hears(1, durable(TERM, 2)), []);
+    assert_eq!(middle.hears(1, synced(TERM, 2)), []);
     assert_eq!(middle.hears(0, durable(TERM, 2)), [(2, durable(TERM, 2))]);
-    for src in [0, 1] {
-        assert!(middle.ignores(src, durable(TERM, 1)));
-        assert!(middle.ignores(src, durable(Term { boot: 0, ..TERM }, 3)));
-        assert!(middle.ignores(src, durable(Term { epoch: 6, ..TERM }, 3)));
+    for (src, said) in [(0, durable as fn(_, _) -> _), (1, synced)] {
+        assert!(middle.ignores(src, said(TERM, 1)));
+        assert!(middle.ignores(src, said(Term { boot: 0, ..TERM }, 3)));
+        assert!(middle.ignores(src, said(Term { epoch: 6, ..TERM }, 3)));
     }
+    assert!(middle.ignores(0, synced(TERM, 3)), "only its own disk counts");
     assert!(middle.ignores(STRANGER, durable(TERM, 3)));
 }

@@ -74,7 +74,8 @@ fn an_operators_word_is_passed_on_from_a_whole_copy_alone() {
         let rows = place.clone().map(learning);
         let mut asked = started(replica(), own, view(6, &[0], Some((2, 6))), rows);
         let report = report(Report::BeginAnew { epoch });
-        let told = asked.hears(STRANGER, report.clone()).contains(&(COORDINATOR, report));
+        let told =
+            asked.hears(STRANGER, Message::Rebootstrap(epoch)).contains(&(COORDINATOR, report));
         assert_eq!(told, is_told, "{own} {place:?} {epoch}");
     }
 }
@@ -142,7 +143,7 @@ fn members_and_learners_send_heartbeats_again_and_again_and_save_nothing_for_it(
         idle.disk = None;
         for n in [2, 3] {
             let heartbeat = coordinator::msg::Heartbeat { boot: 1, n, epoch: 5 };
-            let heartbeat = Msg::Views(coordinator::Msg::Heartbeat(heartbeat));
+            let heartbeat = Message::Views(coordinator::Msg::Heartbeat(heartbeat));
             assert_eq!(idle.fires(Timer::Heartbeat), [(COORDINATOR, heartbeat)]);
         }
         assert!(idle.disk.is_none());
@@ -152,7 +153,7 @@ fn members_and_learners_send_heartbeats_again_and_again_and_save_nothing_for_it(
 #[test]
 fn a_removed_member_asks_for_views_and_to_join_at_once_and_again() {
     let mut removed = started(replica(), 1, view(5, &[0, 1], None), []);
-    let ask = Msg::Views(coordinator::Msg::Ask(Ask { epoch: 6 }));
+    let ask = Message::Views(coordinator::Msg::Ask(Ask { epoch: 6 }));
     let asks = [(COORDINATOR, ask), (COORDINATOR, report(Report::Join))];
     assert_eq!(removed.installs(view(6, &[0], None)), asks);
     assert_eq!(removed.fires(Timer::Heartbeat), asks);
@@ -182,7 +183,7 @@ fn a_lease_takes_the_grants_of_most_coordinators() {
 fn a_view_counts_from_an_old_or_a_new_coordinator_and_a_grant_from_a_current_one() {
     let mut member = started(replica(), 0, view(5, &[0, 1], None), []);
     let view = view(6, &[0, 1], None).decided_by(vec![Id::from(8)]);
-    let install = Message::Install(Install { view }).encode();
+    let install = Message::Views(coordinator::Msg::Install(Install { view }));
     let ignored = [COORDINATOR, 8, STRANGER].map(|src| member.ignores(src, install.clone()));
     assert_eq!(ignored, [false, false, true]);
     member.gets_grant_of(8);

@@ -4,12 +4,12 @@
 use crate::node::chain::ChainProtocol;
 use crate::node::protocol::{Protocol, StoreOf};
 use chainring_commands::{EXPIRED_ROW, import_state};
-use chainring_model::chain::{Msg, msg::Update};
+use chainring_model::chain::{Message, msg::Update};
 use chainring_model::kv::{Effects, Key, Table};
 use stateright::actor::Command;
 use std::sync::LazyLock;
 
-type Emitted = Command<Msg, <ChainProtocol as Protocol>::Timer, (), StoreOf<ChainProtocol>>;
+type Emitted = Command<Message, <ChainProtocol as Protocol>::Timer, (), StoreOf<ChainProtocol>>;
 
 /// The commit index after the last observed step, if the replica had all of its data.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ impl Changes {
         let before = std::mem::replace(&mut self.0, is_whole.then_some(committed));
         let Some(mut shown) = before.filter(|_| is_whole) else { return true };
         for command in out {
-            if let Command::Send(_, Msg::Update(Update { index, entry, .. })) = command
+            if let Command::Send(_, Message::CommitNotice(Update { index, entry, .. })) = command
                 && shown < committed
                 && *index == shown + 1
                 && entry.op.effects().is_some_and(|effects| !writes_status(effects))
@@ -51,7 +51,10 @@ mod tests {
         let id = OpId { gateway: 0.into(), incarnation: 1, lane: 0, seq: index };
         let effects = Effects::new(vec![(Key::of(Table::Parts, row.into()), None)], 0, Vec::new());
         let entry = Entry { id, key: "".into(), op: Op::of_effects(effects) };
-        Command::Send(1.into(), Msg::Update(Update { term: Term::default(), index, entry }))
+        Command::Send(
+            1.into(),
+            Message::CommitNotice(Update { term: Term::default(), index, entry }),
+        )
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use crate::node::chain::ChainProtocol;
 use crate::node::protocol::StoreOf;
 use chainring_commands::EXPIRED_ROW;
-use chainring_model::chain::{Key, ReplicaState, Row};
+use chainring_model::chain::{Key, Row, replica};
 use chainring_model::kv::{self, Table};
 use chainring_model::store::Store;
 
@@ -16,7 +16,7 @@ impl Count {
     /// has incomplete data (`is_whole` is false).
     pub(super) fn observe(
         &mut self,
-        replica: &ReplicaState<StoreOf<ChainProtocol>>,
+        replica: &replica::State<StoreOf<ChainProtocol>>,
         is_whole: bool,
     ) -> u64 {
         self.0.take_if(|_| !is_whole);

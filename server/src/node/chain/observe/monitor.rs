@@ -3,8 +3,8 @@
 
 use crate::node::chain::ChainProtocol;
 use crate::node::protocol::StoreOf;
-use chainring_model::chain::snapshot::is_readable;
-use chainring_model::chain::{ReplicaState, View};
+use chainring_model::chain::snapshot::has_committed_rows;
+use chainring_model::chain::{View, replica};
 use stateright::actor::Id;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::{oneshot, watch};
@@ -57,8 +57,8 @@ impl ReplicaMonitor {
     }
 
     /// Answers the waiting requests for a snapshot, after a step of the replica.
-    pub(super) fn observe(&self, id: Id, replica: &ReplicaState<StoreOf<ChainProtocol>>) {
-        for wanted in self.wanted().drain(..).filter(|_| is_readable(id, replica)) {
+    pub(super) fn observe(&self, id: Id, replica: &replica::State<StoreOf<ChainProtocol>>) {
+        for wanted in self.wanted().drain(..).filter(|_| has_committed_rows(id, replica)) {
             let (store, view) = (replica.store.clone(), replica.view.clone());
             let (committed, last, keys) = (replica.committed, replica.last(), replica.keys);
             // The task may have stopped waiting.

@@ -5,8 +5,7 @@
 use crate::node::chain::ChainProtocol;
 use crate::node::observe::spans::{Rules, Spans};
 use crate::node::protocol::Protocol;
-use chainring_model::chain::encoding::is_synced;
-use chainring_model::chain::{ChainState, Msg};
+use chainring_model::chain::{ActorState, Message};
 use chainring_model::kv::{Op, OpId};
 use chainring_runtime::driver::{Event, Step};
 use stateright::actor::Command;
@@ -14,12 +13,12 @@ use stateright::actor::Command;
 pub(super) const RULES: Rules<ChainProtocol> =
     Rules { operations: |msg| Vec::from_iter(operation(msg)), observe };
 
-fn operation(msg: &Msg) -> Option<OpId> {
+fn operation(msg: &Message) -> Option<OpId> {
     match msg {
-        Msg::Invoke(invoke) => Some(invoke.id),
-        Msg::Request(request) => Some(request.id),
-        Msg::Update(update) => Some(update.entry.id),
-        Msg::Reply(reply) => Some(reply.id),
+        Message::Invoke(invoke) => Some(invoke.id),
+        Message::Request(request) => Some(request.id),
+        Message::Update(update) => Some(update.entry.id),
+        Message::Reply(reply) => Some(reply.id),
         _ => None,
     }
 }
@@ -28,9 +27,9 @@ fn observe(spans: &mut Spans, step: &Step<'_, <ChainProtocol as Protocol>::Actor
     let heard = if let Event::Deliver { src, msg } = step.event { Some((*src, msg)) } else { None };
     let sampled = heard.and_then(|(_, msg)| Some((operation(msg)?, msg)));
     let sampled = sampled.filter(|(id, _)| spans.samples(*id));
-    if let ChainState::Replica(replica) = step.state {
+    if let ActorState::Replica(replica) = step.state {
         match sampled {
-            Some((id, Msg::Request(request))) if request.op.is_read() => {
+            Some((id, Message::Request(request))) if request.op.is_read() => {
                 name(&request.op).into_iter().for_each(|_| spans.step(id, "read"));
             }
             Some((id, _)) => {
@@ -41,20 +40,18 @@ fn observe(spans: &mut Spans, step: &Step<'_, <ChainProtocol as Protocol>::Actor
             None => {}
         }
         // A replica learns that its disk sync has finished from a message that it sent to itself.
-        if let Some((_, Msg::Durable(durable))) =
-            heard.filter(|(src, msg)| is_synced(*src, step.id, msg))
-        {
+        if let Some((_, Message::Synced(durable))) = heard {
             spans.reach(durable.index, Some("sync"));
         }
         return spans.reach(replica.committed, None);
     }
-    if let Some((id, Msg::Invoke(invoke))) = sampled
+    if let Some((id, Message::Invoke(invoke))) = sampled
         && let Some(name) = name(&invoke.op)
     {
         spans.invoke(id, &name);
     }
     for command in step.out {
-        if let Command::Send(_, Msg::Return(returned)) = command {
+        if let Command::Send(_, Message::Return(returned)) = command {
             spans.end_root(returned.id, &returned.outcome);
         }
     }

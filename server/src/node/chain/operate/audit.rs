@@ -16,7 +16,7 @@ use crate::status::DATA_DIFFERS;
 use crate::status::{NodeHealth, me};
 use crate::tasks::spawn_blocking;
 use chainring_model::chain::audit::{self, Auditor, AuditorState, Finding};
-use chainring_model::chain::{Key, Msg, View};
+use chainring_model::chain::{Key, Message, View};
 use chainring_model::extension::{Extension, Packet};
 use chainring_model::witness;
 use chainring_runtime::driver::Outbox;
@@ -53,7 +53,7 @@ type NodePacket = Packet<witness::Msg>;
 struct Audit<'a> {
     node: &'a Context<ChainProtocol>,
     replica: &'a ActorStatus<ChainProtocol>,
-    link: AuditLink<Msg>,
+    link: AuditLink<Message>,
     state: AuditorState,
     lineage: Lineage,
     /// The rounds that were put off in a row, because a member had not announced its lineage.
@@ -74,7 +74,7 @@ struct Audit<'a> {
 pub(super) async fn run(
     node: &Context<ChainProtocol>,
     replica: &ActorStatus<ChainProtocol>,
-    link: AuditLink<Msg>,
+    link: AuditLink<Message>,
 ) -> std::convert::Infallible {
     let mut audit = Audit {
         node,
@@ -179,7 +179,7 @@ impl Audit<'_> {
                 };
                 if let Some((view, _)) = self.round.take_if(resyncs) {
                     let own = self.replica.config.id;
-                    self.link.replica.try_deliver(own, audit::resync(view.epoch));
+                    self.link.replica.try_deliver(own, Message::DataDiverged(view.epoch));
                 }
             }
             _ => {} // the node's listener passes on only the audit's messages

@@ -10,7 +10,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::shaper::Heartbeats;
-use chainring_model::chain::{Msg, Report, View};
+use chainring_model::chain::{Message, Report, View};
 use chainring_model::coordinator;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -57,7 +57,7 @@ pub(super) async fn run(node: &Context<ChainProtocol>, heartbeats: &Heartbeats) 
     while let Some(view) = view().filter(|view| can_leave(view) && Instant::now() < end) {
         let report = Report::Reform { epoch: view.epoch, lost: [replica].into() };
         for coordinator in view.coordinators {
-            client.send(coordinator, Msg::Views(coordinator::Msg::Report(report.clone())));
+            client.send(coordinator, Message::Views(coordinator::Msg::Report(report.clone())));
         }
         sleep(RETRY_INTERVAL).await;
     }

@@ -4,7 +4,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::operate::{Context, Operate};
 use crate::node::protocol::Role;
 use crate::status::{NodeHealth, me};
-use chainring_model::chain;
+use chainring_model::chain::Message;
 
 /// Tells the node's replica to join its chain if `wanted` is true, and to leave it otherwise.
 ///
@@ -20,12 +20,12 @@ pub(super) fn order(node: &Context<ChainProtocol>, wanted: bool) -> Result<(), S
     }
     let least = view.enough(node.with_roster(|cluster| cluster.copies(node.node.chain))).max(1);
     if !wanted && view.chain.contains(&replica) && view.chain.len() <= least {
-        client.send(replica, chain::belong(true));
+        client.send(replica, Message::Join);
         return Err(format!(
             "the chain would have fewer members than min-copies ({least}): add another node first"
         ));
     }
-    client.send(replica, chain::belong(wanted));
+    client.send(replica, if wanted { Message::Join } else { Message::Leave });
     Ok(())
 }
 

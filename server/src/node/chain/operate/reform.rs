@@ -4,7 +4,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::observe::ActorStatus;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
-use chainring_model::chain::{Msg, Report};
+use chainring_model::chain::{Message, Report};
 use chainring_model::coordinator;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
@@ -51,7 +51,7 @@ pub(super) fn order(
     );
     let report = Report::Reform { epoch, lost };
     for coordinator in &view.coordinators {
-        client.send(*coordinator, Msg::Views(coordinator::Msg::Report(report.clone())));
+        client.send(*coordinator, Message::Views(coordinator::Msg::Report(report.clone())));
     }
     Ok(())
 }
@@ -96,7 +96,6 @@ pub(super) fn rebootstrap(node: &Context<ChainProtocol>, epoch: u64) -> Result<(
         "an operator is re-bootstrapping the chain from this node's older data: writes that only \
          the lost member had are lost"
     );
-    let report = Report::BeginAnew { epoch };
-    client.send(replica, Msg::Views(coordinator::Msg::Report(report)));
+    client.send(replica, Message::Rebootstrap(epoch));
     Ok(())
 }

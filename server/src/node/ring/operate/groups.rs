@@ -92,6 +92,12 @@ impl Groups {
             && self.node.registry.sizes().of(&batch.key) == 0
     }
 
+    /// Returns whether a write may have to wait for a distant gateway, and would hold up its group.
+    fn has_rival(&self, key: &Key) -> bool {
+        let Context { activity, round_trips, clients, .. } = &*self.node;
+        activity.rivals.may_delay(key, clients[0].gateway(), &**round_trips)
+    }
+
     /// Takes those of `batches` that can be written in groups, and leaves the others there. Even a
     /// single write saves a sync.
     pub fn take_writes(
@@ -106,8 +112,12 @@ impl Groups {
         {
             return Vec::new();
         }
-        let may_join =
-            |it: &mut KeyBatch| !it.op.is_read() && self.is_small(it) && !unknown.includes(&it.key);
+        let may_join = |it: &mut KeyBatch| {
+            !it.op.is_read()
+                && self.is_small(it)
+                && !unknown.includes(&it.key)
+                && !self.has_rival(&it.key)
+        };
         batches.extract_if(.., may_join).collect()
     }
 

@@ -1,32 +1,33 @@
 //! Read access to a chain system's state for invariants, shared by exhaustive searches, random
 //! walks and simulations.
 
+use crate::checker::checked::ActionOf;
 use crate::checker::intern::{Interned, QuickMap};
 use crate::checker::model::Checked;
 use crate::checker::state as system;
-use crate::checker::state::CheckedState;
+use crate::checker::state::{CheckedState, Internable};
 use crate::claim::Claim;
 use crate::history::History;
+use crate::picture::Depict;
+use crate::refinement::{self, Call, Steps, Verdict};
 use crate::sorted::insertion_sort;
 use chainring_model::Without;
 use chainring_model::chain::{
-    ChainActor, ChainState, Cursor, Entry, Key, Msg, Nested, ReplicaState, Row, Term, Transfer,
-    View,
+    Actor, ActorState, Cursor, Entry, Key, Message, Nested, Row, Term, Timer, Transfer, View,
+    replica,
 };
 use chainring_model::coordinator::{self, StateOf};
 use chainring_model::kv::{self, OpId, Outcome, Value};
+use chainring_model::machine::Machine;
+use chainring_model::prune::Prune;
 use chainring_model::store::{MapStore, Store};
 use smallvec::SmallVec;
 use stateright::Model;
 use stateright::actor::{Envelope, Id};
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-
-// Aliases kept for backward compatibility.
-pub use self::{
-    ChainCoordinatorState as CouncilState, SystemAccess as Sight, TransferPair as Teaching,
-};
 
 /// The epoch of the view that every model begins with.
 pub const FIRST_EPOCH: u64 = 2;
@@ -36,7 +37,7 @@ pub type ProofStore = MapStore<Key, Row>;
 
 /// A chain actor with an in-memory store, whose protocol mechanisms can be disabled for mutation
 /// testing.
-pub type ProofActor = ChainActor<ProofStore, Without>;
+pub type ProofActor = Actor<ProofStore, Without>;
 
 /// The state of a chain's coordinator.
 pub type ChainCoordinatorState = StateOf<View, Nested<ProofStore>>;
@@ -46,6 +47,59 @@ pub type System = system::System<ProofActor, History>;
 
 /// A model of a chain.
 pub type ChainModel = Checked<ProofActor, History>;
+
+/// A step of a chain's model.
+pub type Action = ActionOf<ProofActor>;
+
+/// The actor of a node, or the released one that adapts to it. Models of both are built alike.
+pub(crate) trait AnyActor:
+    Prune
+    + Depict
+    + Internable<Timer = Timer, Storage = ProofStore, Random = ()>
+    + From<ProofActor>
+    + Send
+    + Sync
+{
+    fn state(state: &Self::State) -> &ActorState<ProofStore>;
+
+    fn message(sent: Envelope<&Self::Msg>) -> &Message;
+
+    fn action(action: &ActionOf<Self>) -> Cow<'_, Action>;
+
+    /// Returns a message that is in flight at the start, unless this actor has no such message.
+    fn wrap(msg: Message) -> Option<Self::Msg>;
+
+    fn is_replica(&self) -> bool;
+
+    /// Checks a call against the specifications.
+    fn map(call: &Call<'_, Self>, machine: Option<&dyn Machine>, steps: &mut Steps) -> Verdict;
+}
+
+impl AnyActor for ProofActor {
+    fn state(state: &Self::State) -> &ActorState<ProofStore> {
+        state
+    }
+
+    fn message(sent: Envelope<&Message>) -> &Message {
+        sent.msg
+    }
+
+    fn action(action: &Action) -> Cow<'_, Action> {
+        Cow::Borrowed(action)
+    }
+
+    fn wrap(msg: Message) -> Option<Message> {
+        Some(msg)
+    }
+
+    fn is_replica(&self) -> bool {
+        matches!(self, Actor::Replica(_))
+    }
+
+    fn map(call: &Call<'_, Self>, machine: Option<&dyn Machine>, steps: &mut Steps) -> Verdict {
+        refinement::chain::map_call(call, machine, steps)
+    }
+}
 
 /// A model whose state is a system of chain actors. Invariants are generic over it, so one
 /// definition serves searches, walks and simulations.
@@ -57,7 +111,7 @@ pub trait World: Model {
     fn system(state: &Self::State) -> &Self::System;
 
     /// Returns the actors, by id.
-    fn actors(&self) -> &[ProofActor];
+    fn actors(&self) -> Cow<'_, [ProofActor]>;
 
     /// Returns how many crashes there were.
     fn crashes(state: &Self::State) -> u8;
@@ -73,7 +127,12 @@ pub trait SystemAccess {
     fn history(&self) -> &History;
 
     /// Returns each actor's in-memory state, by id.
-    fn states(&self) -> impl Iterator<Item = &ChainState<ProofStore>>;
+    fn states(&self) -> impl Iterator<Item = &ActorState<ProofStore>>;
+
+    /// Returns one actor's in-memory state.
+    fn state(&self, id: Id) -> &ActorState<ProofStore> {
+        self.states().nth(id.into()).expect("the system has this actor")
+    }
 
     /// Returns each actor's synced store, by id.
     fn stores(&self) -> impl Iterator<Item = Option<&ProofStore>>;
@@ -87,7 +146,7 @@ pub trait SystemAccess {
     }
 
     /// Returns the messages in flight.
-    fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>>;
+    fn messages(&self) -> impl Iterator<Item = Envelope<&Message>>;
 
     /// Returns whether any actor is down.
     fn is_anyone_down(&self) -> bool;
@@ -98,8 +157,12 @@ impl SystemAccess for System {
         &self.history
     }
 
-    fn states(&self) -> impl Iterator<Item = &ChainState<ProofStore>> {
+    fn states(&self) -> impl Iterator<Item = &ActorState<ProofStore>> {
         self.actor_states.iter().map(|state| &**state)
+    }
+
+    fn state(&self, id: Id) -> &ActorState<ProofStore> {
+        &self.actor_states[usize::from(id)]
     }
 
     fn stores(&self) -> impl Iterator<Item = Option<&ProofStore>> {
@@ -115,7 +178,7 @@ impl SystemAccess for System {
         Some(self)
     }
 
-    fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>> {
+    fn messages(&self) -> impl Iterator<Item = Envelope<&Message>> {
         self.network.iter_deliverable()
     }
 
@@ -131,8 +194,8 @@ impl World for ChainModel {
         &state.system
     }
 
-    fn actors(&self) -> &[ProofActor] {
-        Checked::actors(self)
+    fn actors(&self) -> Cow<'_, [ProofActor]> {
+        Checked::actors(self).into()
     }
 
     fn crashes(state: &Self::State) -> u8 {
@@ -431,17 +494,21 @@ pub fn decided(store: &ProofStore) -> Option<&View> {
 
 /// Returns whether every client script has finished.
 pub fn finished<W: World>(world: &W, state: &W::State) -> bool {
-    let states = W::system(state).states();
-    world.actors().iter().zip(states).all(|(actor, state)| match (actor, state) {
-        (ChainActor::Script(script), ChainState::Script(state)) => script.is_finished(state),
+    have_finished(&world.actors(), W::system(state))
+}
+
+/// Returns whether every client script among a system's `actors` has finished.
+pub(crate) fn have_finished(actors: &[ProofActor], system: &impl SystemAccess) -> bool {
+    actors.iter().zip(system.states()).all(|(actor, state)| match (actor, state) {
+        (Actor::Script(script), ActorState::Script(state)) => script.is_finished(state),
         _ => true,
     })
 }
 
 /// Returns a replica's in-memory state, if it is running.
-pub fn believed(system: &impl SystemAccess, id: Id) -> Option<&ReplicaState<ProofStore>> {
+pub fn believed(system: &impl SystemAccess, id: Id) -> Option<&replica::State<ProofStore>> {
     match system.states().nth(usize::from(id))? {
-        ChainState::Replica(state) => Some(state),
+        ActorState::Replica(state) => Some(state),
         _ => None,
     }
 }
@@ -449,9 +516,9 @@ pub fn believed(system: &impl SystemAccess, id: Id) -> Option<&ReplicaState<Proo
 /// Returns the id and state of each running replica.
 pub fn replicas(
     system: &impl SystemAccess,
-) -> impl Iterator<Item = (Id, &ReplicaState<ProofStore>)> {
+) -> impl Iterator<Item = (Id, &replica::State<ProofStore>)> {
     system.states().enumerate().filter_map(|(id, state)| match state {
-        ChainState::Replica(state) => Some((Id::from(id), state)),
+        ActorState::Replica(state) => Some((Id::from(id), state)),
         _ => None,
     })
 }
@@ -461,12 +528,12 @@ pub fn coordinators(
     system: &impl SystemAccess,
 ) -> impl Iterator<Item = (Id, &ChainCoordinatorState)> {
     system.states().enumerate().filter_map(|(id, state)| match state {
-        ChainState::Coordinator(state) => Some((Id::from(id), state)),
+        ActorState::Coordinator(state) => Some((Id::from(id), state)),
         _ => None,
     })
 }
 
 /// Returns the messages in flight.
-pub fn messages(system: &impl SystemAccess) -> impl Iterator<Item = Envelope<&Msg>> {
+pub fn messages(system: &impl SystemAccess) -> impl Iterator<Item = Envelope<&Message>> {
     system.messages()
 }
