@@ -15,7 +15,7 @@ pub use crate::shaping::turns::{Rivals, Turns};
 
 use crate::chain::Replica;
 use crate::mechanism::Mechanisms;
-use crate::ring::{Actor, ActorState, Key, MemoryRule, Message, Row};
+use crate::ring::{Actor, ActorState, Key, MemoryRule, Message, Row, group};
 use crate::store::Store;
 
 /// Returns a ring's actor with other limits.
@@ -33,6 +33,14 @@ pub fn lacking<S, M>(actor: Actor<S, M>, rule: Option<MemoryRule>) -> Actor<S, M
         Actor::Node(node) => Actor::Node(node.lacking(rule)),
         other => other,
     }
+}
+
+/// Returns a ring's actor that lacks a rule of the groups of reads.
+pub fn lacking_in_reads<S, M>(mut actor: Actor<S, M>, rule: Option<group::Rule>) -> Actor<S, M> {
+    if let Actor::Gateway(gateway) = &mut actor {
+        gateway.lacks_in_reads = rule;
+    }
+    actor
 }
 
 /// Returns whether a ring's replica takes a message for one of another epoch.

@@ -28,7 +28,8 @@
 //! | [`Want`](Message::Want) / [`Copies`](Message::Copies) | node ↔ node | registers that one of two replicas has missed | |
 //! | [`Behind`](Message::Behind) | gateway → node | a read shows that the node has missed a write | |
 //! | [`Rewrite`](Message::Rewrite) | node → client | a key has to be written again | |
-//! | [`ReadKeys`](Message::ReadKeys) / [`Votes`](Message::Votes) | client ↔ node | a `Read` and its `Vote`, for each key of a group | |
+//! | [`InvokeReads`](Message::InvokeReads) / [`ReturnReads`](Message::ReturnReads) | client ↔ gateway | a group of reads, and their outcomes | |
+//! | [`ReadKeys`](Message::ReadKeys) / [`Votes`](Message::Votes) | gateway ↔ node | a `Read` and its `Vote`, for each key of a group | |
 //! | [`InvokeKeys`](Message::InvokeKeys) | client → gateway | an `Invoke` for each key of a group | |
 //! | [`PrepareKeys`](Message::PrepareKeys) / [`PromiseKeys`](Message::PromiseKeys) | gateway ↔ node | a `Prepare` and its `Promise`, for each key | |
 //! | [`AcceptKeys`](Message::AcceptKeys) / [`AcceptedKeys`](Message::AcceptedKeys) | gateway ↔ node | an `Accept` and its `Accepted`, for each key | |
@@ -188,7 +189,9 @@ pub use crate::compat::ring::promises;
 pub use crate::compat::ring::{GatewayState, Msg, NodeState, RingActor, RingState};
 pub use crate::nested::Nested;
 pub use actor::{Actor, ActorState};
-pub use gateway::{Gateway, Pending, Phase, PiggybackedPrepare, ProposerState, RequestSlot};
+pub use gateway::{
+    Gateway, Pending, Phase, PiggybackedPrepare, ProposerState, ReadGroup, RequestSlot,
+};
 pub use machine::{Executed, Machine};
 pub use message::Message;
 pub use msg::{Copied, Digest, Listed, Slice};

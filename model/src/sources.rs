@@ -27,6 +27,7 @@ pub static FILES: &[(&str, &str)] = files![
     "ring/gateway.rs",
     "ring/gateway/absent.rs",
     "ring/gateway/groups.rs",
+    "ring/gateway/reads.rs",
     "ring/gateway/rider.rs",
     "ring/node.rs",
     "ring/node/fetch.rs",

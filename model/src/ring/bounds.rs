@@ -68,6 +68,7 @@ pub(crate) fn is_believable(msg: &Message) -> bool {
         }
         // Each key of these is checked as a message of its own.
         Message::Votes(_)
+        | Message::InvokeReads(_)
         | Message::InvokeKeys(_)
         | Message::PrepareKeys(_)
         | Message::PromiseKeys(_)
@@ -77,6 +78,7 @@ pub(crate) fn is_believable(msg: &Message) -> bool {
         Message::Opened(_)
         | Message::Invoke(_)
         | Message::Return(_)
+        | Message::ReturnReads(_)
         | Message::Vote(_)
         | Message::Accepted(_)
         | Message::Scanned(_)

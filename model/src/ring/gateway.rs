@@ -16,11 +16,14 @@ pub(crate) mod absent;
 mod batches;
 pub(crate) mod groups;
 mod mutants;
-pub(super) mod rider;
+pub(super) mod reads;
+mod rider;
 
+pub use reads::ReadGroup;
 pub use rider::PiggybackedPrepare;
 
 use super::bounds::is_believable;
+use super::group;
 use super::limits::Limits;
 use super::node::install;
 use super::place::position;
@@ -67,6 +70,8 @@ pub struct Gateway<S, M = Intact> {
     /// Whether the write of an absent key waits for the promises of all replicas.
     awaits_promises: bool,
     limits: Limits,
+    /// The rule of groups of reads that a mutant lacks.
+    pub(crate) lacks_in_reads: Option<group::Rule>,
     mechanisms: M,
     rules: Rules,
     store: PhantomData<S>,
@@ -98,6 +103,8 @@ pub struct ProposerState<S> {
     /// The replicas whose promises the writes of absent keys do not wait for. Not saved. Invariant:
     /// [`Timer::Forget`] is set while this is not empty.
     pub late: BTreeSet<Id>,
+    /// The groups of reads in flight, by their request slots. Not saved.
+    pub groups: BTreeMap<u32, ReadGroup>,
 }
 
 /// A gateway's request slot (a *lane*), which holds one operation at a time.
@@ -240,6 +247,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             heeds_late_refusals: true,
             awaits_promises: true,
             limits: Limits::default(),
+            lacks_in_reads: None,
             mechanisms,
             rules: Rules::default(),
             store: PhantomData,
@@ -283,6 +291,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             kept: BTreeMap::new(),
             level: self.level,
             late: BTreeSet::new(),
+            groups: BTreeMap::new(),
         })
     }
 
@@ -312,6 +321,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             Message::InvokeKeys(invokes) => self.on_invoke_keys(id, state, src, invokes, out),
             Message::PromiseKeys(answer) => self.on_promise_keys(id, state, src, answer, out),
             Message::AcceptedKeys(votes) => self.on_accepted_keys(id, state, src, votes, out),
+            Message::InvokeReads(group) => {
+                if self.clients.contains(&src) && group.id.gateway == id {
+                    self.on_invoke_reads(state, src, group, out);
+                }
+            }
+            Message::Votes(votes) => self.on_votes(state, src, votes, out),
             Message::Level(level) => self.on_level(state, level),
             // Gateways ignore these messages, which are meant for other actors.
             Message::Opened(_)
@@ -333,7 +348,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             | Message::Copies(_)
             | Message::Behind(_)
             | Message::ReadKeys(_)
-            | Message::Votes(_)
+            | Message::ReturnReads(_)
             | Message::PrepareKeys(_)
             | Message::AcceptKeys(_)
             | Message::Synced
@@ -428,7 +443,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             None
         };
         if let Some(value) = answer {
-            let outcome = self.answer(pending, value.as_ref());
+            let outcome = self.read_outcome(&pending.key, &pending.op, value.as_ref());
             self.note_read(state, id, at, ballot, out);
             return self.end(state, id, outcome, out);
         }
@@ -722,6 +737,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         out: &mut Out<Actor<S, M>>,
     ) {
         match timer {
+            Timer::Resend(lane) if state.groups.contains_key(lane) => {
+                self.on_group_waited(state.to_mut(), *lane, out);
+            }
             Timer::Resend(lane) => self.on_resend(id, state, *lane, out),
             Timer::Backoff(lane) => {
                 let waits = |lane: &RequestSlot| {

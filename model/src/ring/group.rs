@@ -6,35 +6,68 @@
 //!
 //! | message | from → to | purpose |
 //! |---|---|---|
-//! | [`ReadKeys`] / [`Votes`] | client ↔ node | a `Read` and its `Vote`, for each key |
+//! | [`InvokeReads`] / [`ReturnReads`] | client ↔ gateway | an `Invoke` and its `Return`, for each key |
+//! | [`ReadKeys`] / [`Votes`] | gateway ↔ node | a `Read` and its `Vote`, for each key |
 //!
 //! Equal ballots have equal values, so a node that is a replica of a key takes the value from its
 //! own replica, and asks the others only for their ballots.
 //!
 //! A read changes nothing, and may be repeated. So a group has no retries, and completes no write.
-//! A key that it cannot decide *goes on alone*, as an operation of the gateway. That happens if the
-//! ballots differ, if the value is large, if the epoch is over, or if the answers are late.
-//! In a joint view all keys do.
+//! A key that it cannot decide *goes on alone*: its client invokes it again, as a single read. That
+//! happens if the ballots differ, if the value is large, if the epoch is over, or if the answers
+//! are late. In a joint view all keys do. `gateway/reads.rs` has the gateway's handlers.
 
 mod writes;
 
 pub use super::limits::MAX_VALUE_BYTES;
 pub use writes::{KeyPrepare, KeyPromise, PromiseKeys};
 
+use super::msg::{Invoke, Return};
 use super::place::position;
 use super::{Ballot, View};
 use crate::kv::{self, OpId, Value};
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of keys in a group.
 pub const MAX_KEYS: usize = 256;
 
-/// A client's request to a replica for its votes on several keys.
+/// A client's request to its gateway to read several keys.
+#[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
+pub struct InvokeReads {
+    /// The group's id. Its request slot must have no other operation.
+    pub id: OpId,
+    /// The reads. Their ids only tell their answers apart, and take no request slots.
+    pub reads: Vec<Invoke>,
+    /// The replicas to ask only if the others are late.
+    pub spare: BTreeSet<Id>,
+}
+
+/// A gateway's answer to some reads of an [`InvokeReads`].
+#[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
+#[non_exhaustive]
+pub struct ReturnReads {
+    /// The group's id.
+    pub id: OpId,
+    /// The reads that have an outcome.
+    pub returns: Vec<Return>,
+    /// The reads that go on alone.
+    pub alone: Vec<OpId>,
+    /// In a group's last answer, the replicas without whose votes it has ended.
+    pub unneeded: Option<BTreeSet<Id>>,
+}
+
+impl ReturnReads {
+    pub(super) fn of(id: OpId) -> Self {
+        ReturnReads { id, returns: Vec::new(), alone: Vec::new(), unneeded: None }
+    }
+}
+
+/// A gateway's request to a replica for its votes on several keys.
 #[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
 pub struct ReadKeys {
-    /// The epoch of the client's view.
+    /// The epoch of the sender's view.
     pub epoch: u64,
     /// The group's id, which no other group has, even after a restart.
     pub id: OpId,
@@ -94,7 +127,7 @@ impl Rules {
     }
 }
 
-/// A client's state while it reads a group of keys.
+/// The count of the votes on a group of keys.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct GroupRead {
     id: OpId,
@@ -106,20 +139,23 @@ pub struct GroupRead {
     rules: Rules,
 }
 
+/// The answers so far on one key.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
-struct Tally {
+#[non_exhaustive]
+pub struct Tally {
     replicas: usize,
-    answers: usize,
-    votes: usize,
+    pub answers: usize,
+    /// The number of answers that are votes, and not copies.
+    pub votes: usize,
     /// The ballot of all answers so far.
-    ballot: Ballot,
+    pub ballot: Ballot,
     /// The value of that ballot, once a replica has sent it.
-    value: Option<Option<Value>>,
+    pub value: Option<Option<Value>>,
 }
 
 impl GroupRead {
     /// Starts to read at most [`MAX_KEYS`] keys, and returns the request for each replica. `own` is
-    /// the replica on the client's node. Returns `None` in a joint view.
+    /// the replica on the sender's node. Returns `None` in a joint view.
     pub fn start<'a>(
         id: OpId,
         (view, own): (&View, Id),
@@ -166,6 +202,26 @@ impl GroupRead {
                 end(index, verdict);
             }
         }
+    }
+
+    /// Returns the replicas that were asked, and have not answered.
+    pub fn unanswered(&self) -> impl Iterator<Item = Id> {
+        self.asked.keys().copied()
+    }
+
+    /// Returns the index of each key that a replica has yet to answer, in the order of its request,
+    /// and whether its value is wanted.
+    pub fn places(&self, replica: Id) -> &[(usize, bool)] {
+        self.asked.get(&replica).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn awaits(&self, replica: Id) -> bool {
+        self.asked.contains_key(&replica)
+    }
+
+    /// Returns the count of the key with this index, until that has its verdict.
+    pub fn tally(&self, index: usize) -> Option<&Tally> {
+        self.tallies.get(index)?.as_ref()
     }
 
     /// Returns whether every key has its verdict.

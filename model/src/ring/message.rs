@@ -1,7 +1,7 @@
 //! The messages of a ring's actors.
 
 use super::View;
-use super::group::{KeyPrepare, PromiseKeys, ReadKeys, Votes};
+use super::group::{InvokeReads, KeyPrepare, PromiseKeys, ReadKeys, ReturnReads, Votes};
 use super::msg::{
     Accept, Accepted, Behind, Belong, Compare, Compared, Copies, Fetch, Held, Invoke, Opened,
     Outbid, Prepare, Promise, Read, Refuse, Return, Rows, Scan, Scanned, Sweep, Vote, Want,
@@ -66,7 +66,11 @@ pub enum Message {
     Behind(Behind),
     /// A node tells a gateway that another gateway has superseded its piggybacked ballot.
     Outbid(Outbid),
-    /// A client asks a replica for its votes on several keys: see `ring/group.rs`.
+    /// A client submits reads of different keys to its gateway, as a group: see `ring/group.rs`.
+    InvokeReads(InvokeReads),
+    /// A gateway returns some reads of a group.
+    ReturnReads(ReturnReads),
+    /// A gateway asks a replica for its votes on the keys of a group.
     ReadKeys(ReadKeys),
     /// A replica answers a `ReadKeys`.
     Votes(Votes),
@@ -121,11 +125,21 @@ impl Message {
         }
     }
 
+    /// Returns the outcomes in the message.
+    pub fn returns(&self) -> &[Return] {
+        match self {
+            Message::Return(returned) => std::slice::from_ref(returned),
+            Message::ReturnReads(answer) => &answer.returns,
+            _ => &[],
+        }
+    }
+
     /// Returns the client's requests in the message.
     pub fn invocations(&self) -> &[Invoke] {
         match self {
             Message::Invoke(invoke) => std::slice::from_ref(invoke),
             Message::InvokeKeys(invokes) => invokes,
+            Message::InvokeReads(group) => &group.reads,
             _ => &[],
         }
     }

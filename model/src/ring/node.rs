@@ -344,6 +344,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             | Message::Scanned(_)
             | Message::Members(_)
             | Message::Outbid(_)
+            | Message::InvokeReads(_)
+            | Message::ReturnReads(_)
             | Message::Votes(_)
             | Message::InvokeKeys(_)
             | Message::PromiseKeys(_)

@@ -70,7 +70,9 @@ impl Message {
             Message::PromiseKeys(answer) => answer.promises.iter().map(promise).collect(),
             Message::AcceptKeys(accepts) => accepts.iter().cloned().map(Message::Accept).collect(),
             Message::AcceptedKeys(votes) => votes.iter().cloned().map(Message::Accepted).collect(),
-            Message::ReadKeys(_)
+            Message::InvokeReads(_)
+            | Message::ReturnReads(_)
+            | Message::ReadKeys(_)
             | Message::Votes(_)
             | Message::Synced
             | Message::Stopping

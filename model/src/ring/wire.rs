@@ -47,6 +47,8 @@ crate::wire::table! {
         AcceptedKeys = Two(11), level GROUPS, at most MAX_KEYS of |it| it.len();
         Level = Two(15), level 1;
         Rewrite = Two(16), level 1;
+        InvokeReads = Two(25), level 1, at most MAX_KEYS of |it| it.reads.len();
+        ReturnReads = Two(26), level 1;
     }
     without fields {
         Synced = Two(12);

@@ -196,6 +196,11 @@ impl<S, R: Received<Message>, T: Rivals> Shaper<ActorState<S>, Message, Timer, R
             (ActorState::Coordinator(state), Timer::Views(coordinator::Timer::Drive)) => {
                 ballot_end(id, state, network, set.end)
             }
+            (ActorState::Gateway(state), Timer::Resend(lane))
+                if state.groups.contains_key(&lane) =>
+            {
+                Some(set.end + network.farthest() * 2)
+            }
             (ActorState::Gateway(state), _) => {
                 if let Some((ballot, at, promised)) = promised_by_quorum(state, timer) {
                     let replicas = state.view.replicas(at);

@@ -1,18 +1,20 @@
-//! A model of a ring's reads of several keys: real nodes answer, and [`GroupRead`] counts votes.
+//! A model of a ring's reads of several keys: a real gateway asks real nodes.
 //!
 //! All nodes have voted for the first value of `x`, and for the only value of `y`. A second value
 //! of `x` reaches any nodes as a proposal, and node 1 also as a copy. The ring may move on without
-//! node 0 and the client, and choose a third value at other nodes.
+//! node 0 and the gateway, and choose a third value at other nodes.
 
 mod shapes;
 
-use super::{System, steps};
+use super::System;
+use super::steps::{self, Sent};
 use crate::sorted::{VecMap, VecSet};
-use chainring_model::kv::{Key, OpId, Value};
-use chainring_model::ring::group::{GroupRead, ReadKeys, Rule, Verdict, Votes};
-use chainring_model::ring::msg::{Accept, Copies};
+use chainring_model::internal::{GROUPS, lacking_in_reads};
+use chainring_model::kv::{Key, Op, OpId, Outcome, Value};
+use chainring_model::ring::group::{InvokeReads, ReadKeys, ReturnReads, Rule, Votes};
+use chainring_model::ring::msg::{Accept, Copies, Invoke, Return};
 use chainring_model::ring::{self, Ballot, Content, Copied, Message, Node, RECENT, Register, Ring};
-use chainring_model::ring::{Timeouts, View};
+use chainring_model::ring::{Gateway, Timeouts, Timer, View};
 use chainring_model::shipped::RingActors;
 use chainring_model::store::MapStore;
 use chainring_model::{Mechanism, Without, coordinator};
@@ -20,7 +22,11 @@ use stateright::actor::Id;
 use stateright::{Model, Property};
 
 const NODES: usize = 3;
-const CLIENT: usize = 9;
+const GATEWAY: usize = 9;
+const CLIENT: usize = 10;
+
+/// The request slot of the groups, and those that name their reads.
+const LANES: [u32; 3] = [0, 1, 2];
 
 const CHOSEN: &str = "a group reads only values that are chosen";
 const CURRENT: &str = "a group misses no value that was chosen before it began";
@@ -28,7 +34,7 @@ const CURRENT: &str = "a group misses no value that was chosen before it began";
 type Disk = MapStore<ring::Key, ring::Row>;
 
 pub(super) fn systems() -> [System; 3] {
-    use Fault::{Client, Node};
+    use Fault::{Gateway, Node};
     [
         System::new(
             "group",
@@ -37,9 +43,9 @@ pub(super) fn systems() -> [System; 3] {
             7_545,
             |fault| Setup { groups: 1, fault },
             &[
-                ("a group adds up votes for two ballots", Client(Rule::OneBallot), CHOSEN),
-                ("a group trusts one replica", Client(Rule::Majority), CURRENT),
-                ("a group takes a ballot for a value", Client(Rule::ValueAwaited), CHOSEN),
+                ("a group adds up votes for two ballots", Gateway(Rule::OneBallot), CHOSEN),
+                ("a group trusts one replica", Gateway(Rule::Majority), CURRENT),
+                ("a group takes a ballot for a value", Gateway(Rule::ValueAwaited), CHOSEN),
                 ("a group counts copies as votes", Node(Mechanism::CopyIsNoVote), CHOSEN),
                 ("a group is answered in any epoch", Node(Mechanism::RingEpochCheck), CURRENT),
             ],
@@ -49,7 +55,7 @@ pub(super) fn systems() -> [System; 3] {
             "the same with 2 groups, one after the other, and without the copy and the move",
             24_246,
             |fault| Setup { groups: 2, fault },
-            &[("a group counts answers to an earlier one", Client(Rule::OwnAnswers), CURRENT)],
+            &[("a group counts answers to an earlier one", Gateway(Rule::OwnAnswers), CURRENT)],
         ),
         shapes::system(),
     ]
@@ -57,7 +63,7 @@ pub(super) fn systems() -> [System; 3] {
 
 #[derive(Clone, Copy)]
 enum Fault {
-    Client(Rule),
+    Gateway(Rule),
     Node(Mechanism),
 }
 
@@ -66,17 +72,18 @@ struct Setup {
     fault: Option<Fault>,
 }
 
-#[derive(Clone, Debug, Default, Hash)]
+#[derive(Clone, Debug, Hash)]
 struct World {
+    gateway: ring::ActorState<Disk>,
     nodes: Vec<ring::ActorState<Disk>>,
-    /// The replica on the client's node, which may be outside the ring.
+    /// The replica on the gateway's node, which may be outside the ring.
     own: usize,
     /// The nodes that have voted for the second value.
     voters: VecSet<usize>,
     has_moved: bool,
     groups: u64,
-    /// The group in flight, and the newest value that was chosen when it began.
-    read: Option<(GroupRead, u64)>,
+    /// The newest value that was chosen when the last group began.
+    oldest: u64,
     requests: VecMap<usize, ReadKeys>,
     answers: VecSet<(usize, Votes)>,
     has_read_second: bool,
@@ -93,6 +100,7 @@ enum Action {
     Start,
     Answer(usize),
     Count(usize, Votes),
+    Timeout,
 }
 
 fn ring_of(members: [usize; NODES]) -> Ring {
@@ -104,7 +112,7 @@ fn view() -> View {
 }
 
 fn op_id(seq: u64) -> OpId {
-    OpId { gateway: CLIENT.into(), incarnation: 1, lane: 0, seq }
+    OpId { gateway: GATEWAY.into(), incarnation: 1, lane: 0, seq }
 }
 
 fn value(n: u64) -> Option<Value> {
@@ -113,7 +121,7 @@ fn value(n: u64) -> Option<Value> {
 
 /// Returns the register with the value `n`, in a ballot of that number.
 fn register(n: u64) -> Register {
-    let ballot = Ballot { epoch: 1, n, gateway: CLIENT.into(), incarnation: 1 };
+    let ballot = Ballot { epoch: 1, n, gateway: GATEWAY.into(), incarnation: 1 };
     let content = Content { version: n, value: value(n), recent: Vec::new() };
     Register { promised: ballot, accepted: ballot, voted: true, content }
 }
@@ -130,24 +138,32 @@ impl World {
         if self.has_moved { 3 } else { 1 + u64::from(self.is_second_chosen()) }
     }
 
-    fn count(&mut self, src: usize, votes: Votes) -> Option<()> {
-        self.answers.remove(&(src, votes.clone()));
-        let ((read, oldest), mut ended) = (self.read.as_mut()?, Vec::new());
-        read.on_votes(src.into(), votes, |index, verdict| ended.push((index, verdict)));
-        let oldest = *oldest;
-        for ended in ended {
-            match ended {
-                (_, Verdict::Alone) => self.has_gone_alone = true,
-                (0, Verdict::Chosen(found)) => {
-                    let is_second = found == value(2) && self.is_second_chosen();
-                    self.has_read_second |= is_second;
-                    self.is_unchosen |= !is_second && found != value(1);
-                    self.is_stale |= (1..oldest).any(|older| found == value(older));
-                }
-                (_, Verdict::Chosen(found)) => self.is_unchosen |= found != value(OF_Y),
+    /// Judges what the client gets.
+    fn read(&mut self, answer: &ReturnReads) {
+        self.has_gone_alone |= !answer.alone.is_empty();
+        for Return { id, outcome } in &answer.returns {
+            let found =
+                if let Outcome::Value(found) = outcome { Some(found.clone()) } else { None };
+            if id.lane == LANES[1] {
+                let is_second = found == value(2) && self.is_second_chosen();
+                self.has_read_second |= is_second;
+                self.is_unchosen |= !is_second && found != value(1);
+                self.is_stale |= (1..self.oldest).any(|older| found == value(older));
+            } else {
+                self.is_unchosen |= found != value(OF_Y);
             }
         }
-        Some(())
+    }
+
+    /// Takes the messages of a gateway's step.
+    fn route(&mut self, sent: Vec<Sent<Message>>) {
+        for (_, dst, msg) in sent {
+            match msg {
+                Message::ReadKeys(request) => _ = self.requests.insert(dst, request),
+                Message::ReturnReads(answer) => self.read(&answer),
+                _ => {}
+            }
+        }
     }
 }
 
@@ -169,16 +185,30 @@ impl Setup {
         sent.into_iter().find(|(_, dst, _)| *dst == src).map(|(.., answer)| answer)
     }
 
+    fn gateway(&self, own: usize) -> ring::Actor<Disk, Without> {
+        let without = if let Some(Fault::Gateway(rule)) = self.fault { Some(rule) } else { None };
+        let actors = RingActors::new(Timeouts::default(), RECENT, Without(None)).at_level(GROUPS);
+        let gateway = actors.gateway(vec![CLIENT.into()]).beside(own.into());
+        lacking_in_reads(ring::Actor::Gateway(gateway), without)
+    }
+
+    fn tell_gateway(&self, world: &mut World, src: usize, msg: Message) {
+        let sent =
+            steps::deliver(&self.gateway(world.own), &mut world.gateway, (src, GATEWAY, msg));
+        world.route(sent);
+    }
+
     /// Starts the next group. The client no longer waits for the last one.
-    fn start(&self, world: &mut World) -> Option<()> {
-        let without = if let Some(Fault::Client(rule)) = self.fault { Some(rule) } else { None };
-        let keys = [Key::from("x"), "y".into()];
+    fn start(&self, world: &mut World) {
         world.groups += 1;
-        let place = (&view(), world.own.into());
-        let (read, requests) = GroupRead::start(op_id(world.groups), place, keys.iter(), without)?;
-        world.read = Some((read, world.newest()));
-        world.requests = requests.into_iter().map(|(node, it)| (node.into(), it)).collect();
-        Some(())
+        world.oldest = world.newest();
+        world.requests = VecMap::new();
+        let [id, of_x, of_y] = LANES.map(|lane| OpId { lane, ..op_id(world.groups) });
+        let read = |(id, key): (OpId, &str)| Invoke { id, key: key.into(), op: Op::Get };
+        let reads = [(of_x, "x"), (of_y, "y")].map(read).into();
+        // With two groups, a late request would only repeat what a late answer shows.
+        let spare = (self.groups == 1).then_some(Id::from(1)).into_iter().collect();
+        self.tell_gateway(world, CLIENT, Message::InvokeReads(InvokeReads { id, reads, spare }));
     }
 }
 
@@ -193,7 +223,24 @@ impl Model for Setup {
         Node::plant(&mut disk, &"y".into(), register(OF_Y));
         let start = |id| steps::start(&self.actor(), id, disk.clone());
         let nodes = Vec::from_iter((0..NODES).map(start));
-        [0, CLIENT].map(|own| World { nodes: nodes.clone(), own, ..World::default() }).into()
+        let mut disk = Disk::default();
+        Gateway::init(&mut disk, view());
+        let world = |own| World {
+            gateway: steps::start(&self.gateway(own), GATEWAY, disk.clone()),
+            nodes: nodes.clone(),
+            own,
+            voters: VecSet::new(),
+            has_moved: false,
+            groups: 0,
+            oldest: 0,
+            requests: VecMap::new(),
+            answers: VecSet::new(),
+            has_read_second: false,
+            has_gone_alone: false,
+            is_unchosen: false,
+            is_stale: false,
+        };
+        [0, GATEWAY].map(world).into()
     }
 
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
@@ -202,6 +249,7 @@ impl Model for Setup {
             let may_copy = !world.voters.is_empty() && !world.voters.contains(&1);
             actions.extend(may_copy.then_some(Action::Copy(1)));
             actions.extend((!world.has_moved).then_some(Action::Move));
+            actions.extend((world.groups > 0).then_some(Action::Timeout));
         }
         actions.extend((world.groups < self.groups).then_some(Action::Start));
         actions.extend(world.requests.iter().map(|(node, _)| Action::Answer(*node)));
@@ -215,7 +263,7 @@ impl Model for Setup {
             Action::Accept(node) => {
                 let accept = Accept { id: op_id(0), key, ballot: accepted, content, rider: None };
                 let msg = Message::Accept(accept);
-                let answer = self.deliver(&mut world, (CLIENT, node), msg)?;
+                let answer = self.deliver(&mut world, (GATEWAY, node), msg)?;
                 let Message::Accepted(_) = answer else { return None };
                 world.voters.insert(node);
             }
@@ -229,18 +277,27 @@ impl Model for Setup {
                 let install = coordinator::Msg::Install(coordinator::msg::Install { view });
                 for node in 1..NODES {
                     let msg = Message::Views(install.clone());
-                    self.deliver(&mut world, (CLIENT, node), msg);
+                    self.deliver(&mut world, (GATEWAY, node), msg);
                 }
                 world.has_moved = true;
             }
-            Action::Start => self.start(&mut world)?,
+            Action::Start => self.start(&mut world),
             Action::Answer(node) => {
                 let msg = Message::ReadKeys(world.requests.remove(&node)?);
-                let answer = self.deliver(&mut world, (CLIENT, node), msg)?;
+                let answer = self.deliver(&mut world, (GATEWAY, node), msg)?;
                 let Message::Votes(votes) = answer else { return None };
                 world.answers.insert((node, votes));
             }
-            Action::Count(src, votes) => world.count(src, votes)?,
+            Action::Count(src, votes) => {
+                world.answers.remove(&(src, votes.clone()));
+                self.tell_gateway(&mut world, src, Message::Votes(votes));
+            }
+            Action::Timeout => {
+                let timer = Timer::Resend(LANES[0]);
+                let sent =
+                    steps::fire(&self.gateway(world.own), &mut world.gateway, GATEWAY, &timer);
+                world.route(sent);
+            }
         }
         Some(world)
     }
@@ -250,10 +307,11 @@ impl Model for Setup {
             Action::Accept(node) => format!("node {node} accepts the second value of x"),
             Action::Copy(node) => format!("node {node} copies the second value of x"),
             Action::Move => "the ring moves on, and chooses a third value of x".into(),
-            Action::Start => "the client asks all nodes for x and y".into(),
+            Action::Start => "the client asks its gateway for x and y".into(),
+            Action::Timeout => "the gateway has waited long enough".into(),
             Action::Answer(node) => format!("node {node} answers"),
             Action::Count(node, votes) => {
-                format!("the client gets the answer of node {node} to group {}", votes.id.seq)
+                format!("the gateway gets the answer of node {node} to group {}", votes.id.seq)
             }
         }
     }

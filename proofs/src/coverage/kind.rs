@@ -103,6 +103,7 @@ impl<S: Store<ring::Key, ring::Row>, M: Mechanisms> Classified for ring::Actor<S
             return invocation(&first.op);
         }
         let name = match msg {
+            ring::Message::ReturnReads(_) => "Return",
             ring::Message::ReadKeys(_) => "Read",
             ring::Message::Votes(_) => "Vote",
             ring::Message::PrepareKeys(_) => "Prepare",

@@ -3,10 +3,10 @@
 use super::{History, Recorder};
 use crate::machine::single;
 use chainring_model::internal::singles;
-use chainring_model::kv::{Key, Op, Outcome};
+use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal};
 use chainring_model::ring::Message;
 use chainring_model::ring::msg::{Accept, Invoke, Opened, Prepare, Read, Return, Scan};
-use stateright::actor::Envelope;
+use stateright::actor::{Envelope, Id};
 
 /// A ring does not store refused operations, so they do not count as acknowledged updates.
 impl Recorder<Message> for History {
@@ -33,10 +33,16 @@ impl Recorder<Message> for History {
             Message::PrepareKeys(_) | Message::AcceptKeys(_) => {
                 self.with_each(&singles(msg), |history, msg| history.begin(msg.operation()?))
             }
-            Message::Return(Return { id, outcome }) => {
-                let ended = self.end(dst, *id, outcome);
-                let is_refused = matches!(single::decoded(outcome), Outcome::Refused(_));
-                Some(if is_refused { ended.refused(*id) } else { ended })
+            // A replica does not learn the ids of a group's reads, so they begin at the gateway.
+            Message::InvokeReads(group) => {
+                self.with_each(&group.reads, |history, read| history.begin(read.id))
+            }
+            Message::Return(returned) => Some(self.returned(dst, returned)),
+            Message::ReturnReads(answer) => {
+                let unread =
+                    |id: &OpId| Return { id: *id, outcome: Outcome::Refused(Refusal::Unavailable) };
+                let all = answer.returns.iter().cloned().chain(answer.alone.iter().map(unread));
+                self.with_each(&Vec::from_iter(all), |history, it| Some(history.returned(dst, it)))
             }
             Message::Scan(Scan { ticket, .. }) => self.list(src, *ticket),
             _ => None,
@@ -48,7 +54,9 @@ impl Recorder<Message> for History {
             msg,
             Message::Invoke(_)
                 | Message::InvokeKeys(_)
+                | Message::InvokeReads(_)
                 | Message::Return(_)
+                | Message::ReturnReads(_)
                 | Message::Opened(_)
                 | Message::Read(_)
                 | Message::Prepare(_)
@@ -61,6 +69,12 @@ impl Recorder<Message> for History {
 }
 
 impl History {
+    fn returned(&self, client: Id, Return { id, outcome }: &Return) -> Self {
+        let ended = self.end(client, *id, outcome);
+        let is_refused = matches!(single::decoded(outcome), Outcome::Refused(_));
+        if is_refused { ended.refused(*id) } else { ended }
+    }
+
     /// Records each part of a message. Returns `None` if none changes the history.
     fn with_each<T>(
         &self,

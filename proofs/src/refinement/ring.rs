@@ -25,6 +25,7 @@ mod gateway;
 mod keys;
 mod node;
 mod operation;
+mod reads;
 mod recent;
 mod replica;
 mod views;

@@ -1,4 +1,4 @@
-//! A ring's systems whose clients write several keys in one group.
+//! A ring's systems whose clients write or read several keys in one group.
 //!
 //! Any [`Setup`] can be run this way. The reductions that are special to rings do not apply.
 

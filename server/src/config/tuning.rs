@@ -118,14 +118,6 @@ impl Tuning {
         Ok(parsed)
     }
 
-    /// Returns whether the node exports the spans of operations.
-    pub(crate) fn has_spans(&self) -> bool {
-        #[cfg(feature = "otlp")]
-        return self.otlp.is_some();
-        #[cfg(not(feature = "otlp"))]
-        false
-    }
-
     /// Sets the size of the UDP socket buffers, from 128 KiB to 1 GiB.
     #[must_use]
     pub fn with_socket_buffer(mut self, bytes: u32) -> Self {

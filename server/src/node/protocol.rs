@@ -23,7 +23,7 @@ use chainring_model::coordinator;
 use chainring_model::coordinator::Zones;
 use chainring_model::kv::{self, Op, OpId, Outcome};
 use chainring_model::release::Release;
-use chainring_model::ring::group::Votes;
+use chainring_model::ring::group::ReturnReads;
 use chainring_model::session::Sessions;
 use chainring_model::store::OrderedKey;
 use chainring_runtime::store::LmdbStore;
@@ -137,6 +137,6 @@ pub(crate) enum ClientEvent<Page> {
     Committed(u64, Op),
     /// A ring replica's response to a request to list keys: the request id and a page of keys.
     Listed(u64, Page),
-    /// A ring replica's votes on a group of keys.
-    Voted(Votes),
+    /// A ring's gateway has ended some reads of a group.
+    Read(ReturnReads),
 }

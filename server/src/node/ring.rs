@@ -141,7 +141,7 @@ impl Protocol for RingProtocol {
             }
             ActorState::Gateway(gateway) => {
                 let ProposerState { store, incarnation, view, n, level, late, .. } = gateway;
-                let sizes = (gateway.lanes.len(), gateway.kept.len());
+                let sizes = (gateway.lanes.len(), gateway.kept.len(), gateway.groups.len());
                 digest_of(&(store, incarnation, view.epoch, n, sizes, level, late))
             }
             _ => digest_of(state),
@@ -158,7 +158,10 @@ impl Protocol for RingProtocol {
         msg: &Self::Msg,
     ) -> Option<(&'a dyn Sessions, Vec<OpId>)> {
         let ActorState::Gateway(gateway) = state else { return None };
-        let ids = Vec::from_iter(msg.invocations().iter().map(|it| it.id));
+        let ids = match msg {
+            Message::InvokeReads(group) => vec![group.id],
+            _ => Vec::from_iter(msg.invocations().iter().map(|it| it.id)),
+        };
         (!ids.is_empty()).then_some((gateway, ids))
     }
 
@@ -181,7 +184,7 @@ impl Protocol for RingProtocol {
             Message::Scanned(Scanned { epoch, ticket, rows, upto }) => {
                 ClientEvent::Listed(ticket, Page { epoch, rows, upto })
             }
-            Message::Votes(votes) => ClientEvent::Voted(votes),
+            Message::ReturnReads(answer) => ClientEvent::Read(answer),
             _ => return None,
         })
     }

@@ -74,7 +74,7 @@ pub struct NodeState<S> {
     pub walk: RepairCursor,
 }
 
-/// A [`ProposerState`] without its feature level and its late replicas.
+/// A [`ProposerState`] without its feature level, its late replicas and its groups of reads.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct GatewayState<S> {
     /// Durable state: the incarnation and the view. Invariant: equal to what was last saved, after
@@ -140,7 +140,9 @@ impl<S> From<AcceptorState<S>> for NodeState<S> {
 impl<S> From<GatewayState<S>> for ProposerState<S> {
     fn from(state: GatewayState<S>) -> Self {
         let GatewayState { store, incarnation, view, n, lanes, kept } = state;
-        ProposerState { store, incarnation, view, n, lanes, kept, level: 1, late: BTreeSet::new() }
+        let late = BTreeSet::new();
+        let groups = BTreeMap::new();
+        ProposerState { store, incarnation, view, n, lanes, kept, level: 1, late, groups }
     }
 }
 

@@ -40,9 +40,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     }
 
     /// Returns the outcome of a read that has found this value.
-    pub(super) fn answer(&self, pending: &Pending, value: Option<&Value>) -> Outcome {
-        match pending.op.batch().zip(self.machine) {
-            Some((batch, machine)) => outcome(machine.read(batch, &pending.key, value)),
+    pub(super) fn read_outcome(&self, key: &kv::Key, op: &Op, value: Option<&Value>) -> Outcome {
+        match op.batch().zip(self.machine) {
+            Some((batch, machine)) => outcome(machine.read(batch, key, value)),
             None => Op::Get.apply(value).1,
         }
     }
@@ -57,7 +57,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     ) -> (Option<Content>, Outcome) {
         let held = newest.value.as_ref();
         if pending.op.is_read() {
-            return (None, self.answer(pending, held));
+            return (None, self.read_outcome(&pending.key, &pending.op, held));
         }
         let (op, earlier) = pending.op.proposals();
         let Some((batch, machine)) = op.batch().zip(self.machine) else {

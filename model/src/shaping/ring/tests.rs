@@ -179,3 +179,13 @@ fn a_key_stays_out_of_groups_while_a_distant_rival_writes_it() {
         assert!(!may_delay(&this, "x"));
     }
 }
+
+#[test]
+fn a_group_of_reads_waits_two_round_trips_longer() {
+    let mut gateway = fixtures::gateway(0, view(), |it| it.at_level(ring::wire::GROUPS));
+    let reads = vec![Invoke { id: id(), key: "k".into(), op: Op::Get }];
+    let group = ring::group::InvokeReads { id: fixtures::id(7), reads, spare: BTreeSet::new() };
+    gateway.hears(fixtures::CLIENT, Message::InvokeReads(group));
+    let until = [7, 8].map(|lane| Tested::default().until(&gateway.state, Timer::Resend(lane), 40));
+    assert_eq!(until, [Some(181), None]);
+}

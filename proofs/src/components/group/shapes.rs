@@ -3,7 +3,7 @@
 //! Nothing is written. Each replica of the first key starts with any of its registers, and the
 //! second key has other replicas.
 
-use super::{CHOSEN, CLIENT, Disk, op_id, register};
+use super::{CHOSEN, Disk, GATEWAY, op_id, register};
 use crate::components::{System, steps};
 use crate::sorted::VecMap;
 use chainring_model::Without;
@@ -80,7 +80,7 @@ impl Setup {
                 stored(number).into_iter().for_each(|it| Node::plant(&mut disk, key, it));
             }
             let mut state = steps::start(&actor, node, disk);
-            let sent = (CLIENT, node, Message::ReadKeys(request));
+            let sent = (GATEWAY, node, Message::ReadKeys(request));
             if let Some((.., Message::Votes(votes))) =
                 steps::deliver(&actor, &mut state, sent).pop()
             {
@@ -130,7 +130,7 @@ impl Model for Setup {
     }
 
     fn format_action(&self, node: &usize) -> String {
-        format!("the client gets the answer of node {node}")
+        format!("the gateway gets the answer of node {node}")
     }
 
     fn properties(&self) -> Vec<Property<Self>> {

@@ -4,8 +4,9 @@
 //! and after the whole call.
 
 use super::gateway::{self, Gateway};
+use super::reads::Reads;
 use super::replica::{Replica, Rows};
-use super::{Exchange, node, views};
+use super::{Exchange, exemption, node, views};
 use crate::refinement::coordinators::Embedding;
 use crate::refinement::{Call, Event, Steps, Verdict};
 use chainring_model::Mechanisms;
@@ -50,7 +51,17 @@ pub fn map_call<S: Store<Key, Row>, M: Mechanisms>(
             ..Exchange::of(call.id, call.actor)
         };
         map_key(call, &io, proposed.as_ref(), steps)
-    })
+    })?;
+    match (call.actor, call.before, call.after) {
+        (Actor::Gateway(gateway), ActorState::Gateway(before), ActorState::Gateway(after))
+            if exemption(&after.view, &after.view).is_none() =>
+        {
+            let io = &Exchange::of(call.id, call.actor);
+            let reads = Reads { io, own: gateway.replica(), before, after };
+            reads.map(received, call.sent().map(|(_, msg)| msg), steps.of("ring"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Checks one key's part of a call. `proposed` is the view that a coordinator has chosen in it.

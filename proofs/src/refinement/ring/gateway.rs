@@ -373,7 +373,7 @@ fn parent<'a>(
 }
 
 /// Returns the gateway's epoch, a ballot, and the nodes that are known to have voted for it there.
-fn voters(it: &mut Abstract, ballot: Ballot) -> (spec::Epoch, spec::Ballot, spec::Set) {
+pub(super) fn voters(it: &mut Abstract, ballot: Ballot) -> (spec::Epoch, spec::Ballot, spec::Set) {
     let (epoch, ballot) = (it.state.ends_in[OWN], it.ballots.of(&ballot));
     (epoch, ballot, it.set(&|state, node| state.vote[(epoch, node, ballot)]))
 }

@@ -2,7 +2,6 @@
 //! the `model` and `commands` crates.
 
 use crate::node::inputs::{Step, note_size, with_inputs};
-use chainring_commands::inputs::Inputs;
 use chainring_commands::limits::ENTRY_TARGET_BYTES;
 use chainring_commands::register::{self, Held, Register};
 use chainring_model::kv::{Batch, Key, Value};
@@ -29,24 +28,15 @@ impl Machine for Redis {
     fn read(&self, batch: &Batch, key: &Key, value: Option<&Value>) -> Vec<Value> {
         let fetched = value.map_or(0, |value| value.len());
         note_size(key, fetched, fetched);
-        read(batch, key, value, |read| with_inputs(Step::Read, read))
+        let register = Register::new(key, 0, value.map(held));
+        let mut room = ENTRY_TARGET_BYTES;
+        let reply = |run: &Value| {
+            let reply = with_inputs(Step::Read, |inputs| register.read_with(inputs, run, room));
+            room = room.saturating_sub(reply.len());
+            reply.into()
+        };
+        batch.runs.iter().map(reply).collect()
     }
-}
-
-/// Returns the reply to each run of a batch of reads. `provide` calls a run with its inputs.
-pub(super) fn read(
-    batch: &Batch,
-    key: &Key,
-    value: Option<&Value>,
-    provide: impl Fn(&dyn Fn(Option<&Inputs>) -> Vec<u8>) -> Vec<u8>,
-) -> Vec<Value> {
-    let (register, mut room) = (Register::new(key, 0, value.map(held)), ENTRY_TARGET_BYTES);
-    let reply = |run: &Value| {
-        let reply = provide(&|inputs| register.read_with(inputs, run, room));
-        room = room.saturating_sub(reply.len());
-        reply.into()
-    };
-    batch.runs.iter().map(reply).collect()
 }
 
 /// Returns the Redis database number and key name for a stored key and its value.

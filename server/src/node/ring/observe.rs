@@ -10,7 +10,6 @@ mod rewrites;
 mod spans;
 mod tombstones;
 
-pub(super) use log::log_outcome;
 pub(crate) use repairs::Repairs;
 
 use crate::node::observe::suspicions::SuspicionLog;
@@ -20,7 +19,6 @@ use crate::node::ring::RingProtocol;
 use absence::Absence;
 use catch_up::CatchUp;
 use chainring_model::coordinator;
-use chainring_model::internal::singles;
 use chainring_model::ring::{ActorState, Message, Report, Timer, View};
 use chainring_runtime::driver::{Event, Step};
 use deadlines::Deadlines;
@@ -31,13 +29,6 @@ use std::sync::{Arc, Mutex};
 
 /// A step of any ring actor.
 type StepOf<'a> = Step<'a, <RingProtocol as Protocol>::Actor>;
-
-/// Returns the messages of single keys that a step has received, without the contents that a group
-/// leaves out.
-fn received(step: &StepOf<'_>) -> Vec<Message> {
-    let Event::Deliver { msg, .. } = step.event else { return Vec::new() };
-    singles(msg)
-}
 
 /// The published status of a ring actor. Each role fills in only its own fields.
 #[derive(Clone, Debug, Default)]
@@ -201,7 +192,8 @@ impl Observe for RingProtocol {
             Message::Invoke(_) | Message::Vote(_) | Message::Promise(_) | Message::Accepted(_) => {
                 log::is_on()
             }
-            Message::ReadKeys(_)
+            Message::InvokeReads(_)
+            | Message::ReadKeys(_)
             | Message::Votes(_)
             | Message::InvokeKeys(_)
             | Message::PrepareKeys(_)

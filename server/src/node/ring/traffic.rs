@@ -117,7 +117,7 @@ impl Traffic for RingProtocol {
             _ if !matches!(state, ActorState::Gateway(_)) => false,
             Message::Invoke(invoke) => !invoke.op.is_read(),
             Message::Vote(_) | Message::Promise(_) => true,
-            Message::InvokeKeys(_) | Message::PromiseKeys(_) => true,
+            Message::InvokeKeys(_) | Message::PromiseKeys(_) | Message::Votes(_) => true,
             _ => false,
         }
     }

@@ -17,7 +17,7 @@ use crate::node::protocol::{ClientEvent, Protocol, Traffic};
 use crate::resp::{LARGE, Share, Window};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Effects, Key, Op, OpId, Outcome, Refusal};
-use chainring_model::ring::group::Votes;
+use chainring_model::ring::group::ReturnReads;
 use chainring_runtime::driver::Inbox;
 use futures_util::FutureExt;
 use stateright::actor::Id;
@@ -49,8 +49,8 @@ pub(crate) type MessageSender<Msg> = dyn Fn(Id, Id, Msg) + Send + Sync;
 /// A callback for the index and the effects of each batch that the node's replica commits.
 type Committed = dyn Fn(u64, &Effects) + Send + Sync;
 
-/// A callback for a replica's votes on a group of keys.
-type Voted = dyn Fn(Id, Votes) + Send + Sync;
+/// A callback for the gateway's answers to groups of reads.
+type Read = dyn Fn(ReturnReads) + Send + Sync;
 
 /// A request to list keys, which goes to one replica or to several.
 pub(crate) trait ListQuery<P: Protocol>: Send {
@@ -87,7 +87,7 @@ struct Inner<P: Protocol> {
     /// The length of the longest per-key queue of client commands.
     hottest: AtomicUsize,
     committed: OnceLock<Box<Committed>>,
-    voted: OnceLock<Box<Voted>>,
+    read: OnceLock<Box<Read>>,
     /// The id of the next request to list keys.
     tickets: AtomicU64,
     state: Mutex<State<P::Page>>,
@@ -156,7 +156,7 @@ impl<P: Traffic> GatewayClient<P> {
             key_locks: KeyLocks::default(),
             hottest: AtomicUsize::new(0),
             committed: OnceLock::new(),
-            voted: OnceLock::new(),
+            read: OnceLock::new(),
             tickets: AtomicU64::new(0),
             state: Mutex::new(State {
                 pools: Default::default(),
@@ -183,9 +183,14 @@ impl<P: Traffic> GatewayClient<P> {
         self.0.committed.get_or_init(|| Box::new(notify));
     }
 
-    /// Sets the callback for replicas' votes on groups of keys. Only the first call counts.
-    pub fn on_votes(&self, notify: impl Fn(Id, Votes) + Send + Sync + 'static) {
-        self.0.voted.get_or_init(|| Box::new(notify));
+    /// Sets the callback for the answers to groups of reads. Only the first call counts.
+    pub fn on_reads(&self, notify: impl Fn(ReturnReads) + Send + Sync + 'static) {
+        self.0.read.get_or_init(|| Box::new(notify));
+    }
+
+    /// Queues a message for the gateway. Returns `false` if its queue is full.
+    pub fn tell_gateway(&self, msg: P::Msg) -> bool {
+        self.0.to_gateway.try_deliver(self.0.id, msg)
     }
 
     /// Handles a message from an actor.
@@ -208,9 +213,9 @@ impl<P: Traffic> GatewayClient<P> {
                     let _ = notify.try_send((src, page));
                 }
             }
-            Some(ClientEvent::Voted(votes)) => {
-                if let Some(notify) = self.0.voted.get() {
-                    notify(src, votes);
+            Some(ClientEvent::Read(answer)) => {
+                if let Some(notify) = self.0.read.get() {
+                    notify(answer);
                 }
             }
             None => drop(self.0.state().heard.insert(src)),
@@ -347,7 +352,7 @@ impl<P: Traffic> GatewayClient<P> {
         lane.forget();
         let written = op.values()[0].map_or(0, |value| value.len());
         let (id, replies) = client.begin(incarnation, is_write, is_persistent, share);
-        if !client.to_gateway.try_deliver(client.id, P::invoke(id, key.clone(), op, reads)) {
+        if !self.tell_gateway(P::invoke(id, key.clone(), op, reads)) {
             // The gateway never received the operation, so it certainly had no effect.
             self.returned(id, UNSENT);
         }
@@ -385,7 +390,7 @@ impl<P: Traffic> GatewayClient<P> {
         let begun = (0..slots.num_permits()).map(|_| client.begin(incarnation, true, false, None));
         let (ids, outcomes): (Vec<_>, _) = begun.unzip();
         slots.forget();
-        if !client.to_gateway.try_deliver(client.id, pack(&ids)) {
+        if !self.tell_gateway(pack(&ids)) {
             ids.into_iter().for_each(|id| self.returned(id, UNSENT));
         }
         Some(outcomes)

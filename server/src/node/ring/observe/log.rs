@@ -8,7 +8,7 @@
 //! The log is derived from observed steps, so the actors are not involved. While the target is off,
 //! it costs one check of a flag.
 
-use super::{StepOf, received};
+use super::StepOf;
 use chainring_commands::{Answer, Answers, register};
 use chainring_model::internal::KeyStep;
 use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal};
@@ -39,18 +39,18 @@ impl ObserverState {
         if !is_on() {
             return;
         }
-        for msg in received(step) {
-            if let Message::Invoke(Invoke { id, key, op }) = msg {
-                self.invoked.insert(id.lane, (id.seq, key, op));
+        if let Event::Deliver { msg, .. } = step.event {
+            for Invoke { id, key, op } in msg.invocations() {
+                self.invoked.insert(id.lane, (id.seq, key.clone(), op.clone()));
             }
         }
         for command in step.out {
-            let Command::Send(_, Message::Return(Return { id, outcome })) = command else {
-                continue;
-            };
-            let Some((seq, key, op)) = self.invoked.remove(&id.lane) else { continue };
-            if seq == id.seq {
-                log_outcome(*id, &key, &op, outcome);
+            let Command::Send(_, msg) = command else { continue };
+            for Return { id, outcome } in msg.returns() {
+                let Some((seq, key, op)) = self.invoked.remove(&id.lane) else { continue };
+                if seq == id.seq {
+                    log_outcome(*id, &key, &op, outcome);
+                }
             }
         }
     }
@@ -135,7 +135,7 @@ impl ObserverState {
 }
 
 /// Logs the outcome of an operation, or of each command of a batch.
-pub(in crate::node::ring) fn log_outcome(id: OpId, key: &Key, op: &Op, outcome: &Outcome) {
+fn log_outcome(id: OpId, key: &Key, op: &Op, outcome: &Outcome) {
     if !is_on() {
         return;
     }

@@ -42,7 +42,7 @@ pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()
     tasks.spawn_boxed(super::keyless::execute_all(Arc::clone(&context.inputs), of_keyless));
     context.inputs.sizes.get_or_init(|| Arc::clone(context.registry.sizes()));
     let unknown = UnknownSizes::new(Arc::clone(context));
-    let groups = Groups::new(Arc::clone(context));
+    let groups = Groups { node: Arc::clone(context) };
     tasks.spawn_boxed(gather(context.clients[0].clone(), gathered, keyless, unknown, groups));
     let ring = Executor::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
     tasks.spawn_boxed(delete_due_keys(Arc::clone(context), ring.clone()));

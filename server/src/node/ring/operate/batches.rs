@@ -8,6 +8,7 @@
 
 use super::groups::{Groups, KeyBatch};
 use super::pace::Pace;
+use super::reads::Reads as GroupedReads;
 use super::unknown_sizes::UnknownSizes;
 use super::writes::Writes;
 use crate::node::ring::RingProtocol;
@@ -43,18 +44,18 @@ struct Queues<'a> {
     hottest: Option<(Key, usize)>,
 }
 
-/// Combines the client commands from `runs` into per-key batches and sends them to the gateway, or
-/// to the replicas in `groups`, until the channel closes. Passes commands without a key on to
-/// `keyless`.
+/// Combines the client commands from `runs` into per-key batches and sends them to the gateway,
+/// alone or in `groups`, until the channel closes. Passes commands without a key on to `keyless`.
 pub(super) async fn gather(
     client: GatewayClient<RingProtocol>,
     mut runs: mpsc::UnboundedReceiver<Run>,
     keyless: mpsc::UnboundedSender<Run>,
     unknown: UnknownSizes,
-    mut groups: Groups,
+    groups: Groups,
 ) {
     let (waiting, paces) = Default::default();
     let mut queues = Queues { client: &client, waiting, paces, hottest: None };
+    let mut reads = GroupedReads::new(groups.node.clone());
     let mut writes = Writes::new(groups.node.clone());
     let (mut in_flight, mut resting) = (FuturesUnordered::new(), FuturesUnordered::new());
     let (mut arrived, mut ready, mut alone) = (Vec::new(), Vec::new(), Vec::new());
@@ -62,15 +63,15 @@ pub(super) async fn gather(
     // cancelled, and may fire in vain.
     let (mut timer, mut is_set) = (pin!(sleep(Duration::ZERO)), false);
     loop {
-        let due = queues.paces.iter().filter_map(Pace::due).chain(groups.due()).min();
+        let due = queues.paces.iter().filter_map(Pace::due).min();
         if let Some(due) = due.filter(|&due| !is_set || due < timer.deadline()) {
             timer.as_mut().reset(due);
             is_set = true;
         }
         tokio::select! {
             biased;
-            Some(answer) = groups.next_answer() => {
-                groups.on_votes(answer, |batch, outcome| match outcome {
+            Some(answer) = reads.next_answer() => {
+                reads.on_answer(answer, |batch, outcome| match outcome {
                     Some(outcome) => {
                         let key = queues.settle(batch, &outcome);
                         queues.go_on(key);
@@ -109,9 +110,9 @@ pub(super) async fn gather(
             let outcome = outcome.map(|outcome| (batch, outcome.unwrap_or(Outcome::Unknown)));
             in_flight.push(outcome.left_future());
         });
-        groups.read(&mut ready);
-        groups.expire(now, &mut alone);
-        for batch in alone.drain(..).chain(ready.drain(..)) {
+        let mut unread = groups.take_reads(&mut ready);
+        reads.submit(&mut unread);
+        for batch in alone.drain(..).chain(ready.drain(..)).chain(unread) {
             // Boxed, to keep the future of a write in a group small.
             in_flight.push(Box::pin(call(&client, &unknown, batch)).right_future());
         }
