@@ -84,14 +84,10 @@ fn the_explorer_offers_the_steps_of_a_specification() {
 }
 
 #[test]
-fn the_help_names_each_specification_and_the_manual_each_claim() {
-    let (help, page) = (text(run(&["prove", "--help"]), 0), include_str!("../docs/proofs.md"));
+fn the_help_names_each_specification() {
+    let help = text(run(&["prove", "--help"]), 0);
     for specification in chainring_spec::Specification::all() {
         assert!(help.contains(specification.name()), "{help}");
-        for claim in specification.claims() {
-            let row = format!("| `{claim}` | {} |", specification.sentence(claim).unwrap());
-            assert!(page.contains(&row), "{row}");
-        }
     }
 }
 

@@ -5,10 +5,10 @@
 
 #[path = "tidy/files.rs"]
 mod files;
+#[path = "tidy/generated.rs"]
+mod generated;
 #[path = "tidy/markdown.rs"]
 mod markdown;
-#[path = "tidy/models.rs"]
-mod models;
 #[path = "tidy/references.rs"]
 mod references;
 #[path = "tidy/rust.rs"]
@@ -211,8 +211,9 @@ fn models_and_tests_that_are_named_exist() {
     let models: BTreeSet<&str> = all.map(|entry| entry.name).collect();
     let mut found = Vec::new();
     for file in with_ending("md").iter().filter(|file| file.path != "CHANGELOG.md") {
-        // Fields of INFO look like names of tests. Another test holds that page to the nodes.
-        let has_fields = file.path == "docs/reference/monitoring.md";
+        // Fields of INFO and metrics look like names of tests. Their pages are generated.
+        let has_fields =
+            ["docs/reference/info.md", "docs/reference/metrics.md"].contains(&&*file.path);
         for (number, name) in markdown::named_tests(file).into_iter().filter(|_| !has_fields) {
             if !functions.contains(&name) && !words::OTHER_NAMES.contains(&name.as_str()) {
                 found.push(format!("{}:{number}: there is no test `{name}`", file.path));

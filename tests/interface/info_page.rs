@@ -1,14 +1,13 @@
-//! docs/reference/monitoring.md names exactly the `INFO` fields that nodes report.
+//! docs/reference/info.md names exactly the `INFO` fields that nodes report.
 
 use crate::harness::{Cluster, Protocol, answer, eventually, keys};
 use std::collections::BTreeSet;
 
-const PAGE: &str = include_str!("../../docs/reference/monitoring.md");
+const PAGE: &str = include_str!("../../docs/reference/info.md");
 
-/// The names in the first column of the tables under "INFO fields".
+/// The names in the first column of the tables.
 fn documented() -> BTreeSet<String> {
-    let (_, tables) = PAGE.split_once("\n## INFO fields\n").expect("the page has that section");
-    let cells = tables.lines().filter_map(|line| line.strip_prefix("| ")?.split(" | ").next());
+    let cells = PAGE.lines().filter_map(|line| line.strip_prefix("| ")?.split(" | ").next());
     cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).map(str::to_string).collect()
 }
 

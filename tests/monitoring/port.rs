@@ -9,7 +9,6 @@ use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
 const RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/monitoring/alerts.yml");
-const PAGE: &str = include_str!("../../docs/reference/monitoring.md");
 
 /// The names of metrics in a text.
 fn names(text: &str) -> BTreeSet<&str> {
@@ -60,7 +59,7 @@ fn promtool_accepts_the_metrics_and_the_rules_which_name_only_metrics_that_exist
     if has_promtool {
         assert!(output(Command::new("promtool").args(["check", "rules", RULES])).status.success());
     }
-    let named = fs::read_to_string(RULES).unwrap() + PAGE.split("\n## INFO fields").next().unwrap();
+    let named = fs::read_to_string(RULES).unwrap();
     let (named, exported) = (names(&named), names(&all));
     assert_eq!(Vec::from_iter(named.difference(&exported)), [&""; 0], "these are not exported");
 }

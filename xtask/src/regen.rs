@@ -12,7 +12,7 @@ const USAGE: &str = "\
 cargo xtask regen                        all in the first group
 cargo xtask regen commands               the tables of docs/commands.md
 cargo xtask regen configuration          the tables of docs/configuration.md
-cargo xtask regen reference              docs/reference/models.md
+cargo xtask regen reference              the models, claims, metrics and fields in docs/reference/
 cargo xtask regen picture                docs/stale-read.svg
 cargo xtask regen transcript             the replies in tests/resp/transcript.txt
 cargo xtask regen golden                 the bytes in tests/golden/
@@ -51,7 +51,10 @@ fn regenerate(name: &str, arguments: &[String]) -> Anything<()> {
             Ok(())
         }
         ("configuration", []) => run(test(&["--lib", "config::reference"]).env("UPDATE", "1")),
-        ("reference", []) => run(test(&["--test", "tidy", "models::"]).env("UPDATE", "1")),
+        ("reference", []) => {
+            run(test(&["--test", "tidy", "generated::"]).env("UPDATE", "1"))?;
+            run(test(&["--lib", "metrics::reference"]).env("UPDATE", "1"))
+        }
         ("picture", []) => {
             let draw = ["draw", "--mutant", "no lease wait", "--out", "docs/stale-read.svg"];
             run(Command::new(program()?).current_dir(root()).args(draw))

@@ -1,12 +1,16 @@
 //! `/metrics`: the node's metrics in Prometheus's text format.
 
+mod families;
 mod fields;
+#[cfg(test)]
+mod reference;
 
 use super::server::Response;
 use super::source::{Fields, Source};
 use crate::resp::Latencies;
 use crate::status::MeasuredLink;
-use fields::{DROPPED, FIELDS, Field, Value};
+use families::Family;
+use fields::{DROPPED, FIELDS, Value};
 use prometheus::proto::{
     Bucket, Counter, Gauge, Histogram, LabelPair, Metric, MetricFamily, MetricType,
 };
@@ -19,6 +23,9 @@ const BUCKETS: [u64; 16] = [
     1_000_000, 2_500_000, 5_000_000, 10_000_000,
 ];
 
+/// The values of a series' labels, in the order of [`Family::labels`].
+type Labels = Vec<String>;
+
 /// The metric families collected for one response.
 #[derive(Default)]
 struct Families(Vec<MetricFamily>);
@@ -28,13 +35,9 @@ pub(super) fn render(source: &Source) -> Response {
     all.add_node(source, &fields);
     all.add_links(&fields);
     all.add_commands(source);
-    for Field { field, value, name, help } in FIELDS {
-        let number = fields.get(*field).and_then(|text| value.of(text));
-        if name.ends_with("_total") {
-            all.counters(name, help, number.map(|number| (Vec::new(), number)));
-        } else {
-            all.gauges(name, help, number.map(|number| (Vec::new(), number)));
-        }
+    for field in FIELDS {
+        let number = fields.get(field.field).and_then(|text| field.value.of(text));
+        all.number(&field.family(), number);
     }
     match TextEncoder::new().encode_to_string(&all.0) {
         Ok(text) => Response { status: 200, content_type: TEXT_FORMAT, body: text.into() },
@@ -49,15 +52,14 @@ impl Families {
         let number = |name: &str| Value::Number.of(text(name));
         let config = source.node.config();
         let identity = vec![
-            label("chain", &config.chain.to_string()),
-            label("node", &config.id.to_string()),
-            label("protocol", text("protocol")),
-            label("version", text("chainring_version")),
+            config.chain.to_string(),
+            config.id.to_string(),
+            text("protocol").to_string(),
+            text("chainring_version").to_string(),
         ];
-        self.gauges("chainring_node_info", "Identifies the node; always 1.", [(identity, 1.0)]);
+        self.numbers(&families::NODE_INFO, [(identity, 1.0)]);
         let role = fields.get("chain_role");
-        let roles = role.map(|role| (vec![label("role", role)], 1.0));
-        self.gauges("chainring_chain_role", "The node's role in its chain; always 1.", roles);
+        self.numbers(&families::CHAIN_ROLE, role.map(|role| (vec![role.clone()], 1.0)));
         let is_member = match role {
             Some(role) => !matches!(&**role, "learner" | "not a member"),
             None => text("member") == "yes",
@@ -66,100 +68,79 @@ impl Families {
         let nodes = nodes.iter().filter(|(_, chain)| *chain == config.chain).count();
         let members = Value::Words.of(text(if role.is_some() { "chain" } else { "members" }));
         let lag = number("received").zip(number("committed")).map(|(all, done)| all - done);
-        for (name, help, number) in [
-            ("chainring_member", "Whether the node is a member.", Some(f64::from(is_member))),
-            ("chainring_members", "Members of the node's chain or ring.", members),
-            ("chainring_nodes", "Nodes that belong to its chain or ring.", Some(nodes as f64)),
-            ("chainring_lag_entries", "Log entries received and not yet committed.", lag),
-        ] {
-            self.gauges(name, help, number.map(|number| (Vec::new(), number)));
-        }
-        let dropped = DROPPED.map(|it| Some((vec![label("reason", it)], number(it)?)));
-        let help = "Datagrams and messages between nodes that were dropped.";
-        self.counters("chainring_datagrams_dropped_total", help, dropped.into_iter().flatten());
-        let syncs = [(Vec::new(), &source.syncs.snapshot())];
-        let help = "How long a write to the journal and its sync take.";
-        self.histograms("chainring_sync_duration_seconds", help, syncs);
+        self.number(&families::MEMBER, Some(f64::from(is_member)));
+        self.number(&families::MEMBERS, members);
+        self.number(&families::NODES, Some(nodes as f64));
+        self.number(&families::LAG, lag);
+        let dropped = DROPPED.map(|it| Some((vec![it.to_string()], number(it)?)));
+        self.numbers(&families::DROPS, dropped.into_iter().flatten());
+        self.histograms(&families::SYNCS, [(Vec::new(), &source.syncs.snapshot())]);
     }
 
     fn add_links(&mut self, fields: &Fields) {
         let links: Vec<_> = fields.iter().filter_map(MeasuredLink::from_field).collect();
-        let each = || links.iter().map(|link| (label("peer", &link.node.to_string()), link));
-        let kinds = each().map(|(peer, it)| (vec![peer, label("transport", &it.transport)], 1.0));
-        self.gauges("chainring_link_info", "The transport to another node; always 1.", kinds);
+        let each = || links.iter().map(|link| (link.node.to_string(), link));
+        let kinds = each().map(|(peer, it)| (vec![peer, it.transport.to_string()], 1.0));
+        self.numbers(&families::LINK_INFO, kinds);
         let times = each().map(|(peer, link)| (vec![peer], link.round_trip_us as f64 / 1e6));
-        self.gauges("chainring_link_round_trip_seconds", "The round trip to another node.", times);
+        self.numbers(&families::ROUND_TRIP, times);
         let losses = each().filter_map(|(peer, it)| Some((vec![peer], it.loss_ppm? as f64 / 1e6)));
-        let help = "The share of recent packets to another node that were lost.";
-        self.gauges("chainring_link_loss_ratio", help, losses);
+        self.numbers(&families::LOSS, losses);
         // A member that the cluster file lacks has no number.
         let ids = |name| {
             fields.get(name).into_iter().flat_map(|ids| ids.split(' ').flat_map(str::parse::<u32>))
         };
         let members = ids("chain").map(|id| {
             let is_slow = ids("slow_members").any(|slow| slow == id);
-            (vec![label("member", &id.to_string())], f64::from(is_slow))
+            (vec![id.to_string()], f64::from(is_slow))
         });
-        self.gauges("chainring_slow_member", "Whether a member slows the node's chain.", members);
+        self.numbers(&families::SLOW_MEMBER, members);
     }
 
     fn add_commands(&mut self, source: &Source) {
         let commands = source.server.commands();
-        let each = || commands.iter().map(|(name, stats)| (vec![label("command", name)], stats));
-        let help = "The time from reading a command until its reply is ready, without blocking.";
+        let each = || commands.iter().map(|(name, stats)| (vec![name.to_string()], stats));
         let latencies = each().map(|(labels, stats)| (labels, &stats.latencies));
-        self.histograms("chainring_command_duration_seconds", help, latencies);
+        self.histograms(&families::COMMANDS, latencies);
         let failed = each().map(|(labels, stats)| (labels, stats.failed as f64));
-        self.counters(
-            "chainring_commands_failed_total",
-            "Commands that ended in an error.",
-            failed,
-        );
+        self.numbers(&families::FAILED, failed);
         let rejected = each().map(|(labels, stats)| (labels, stats.rejected as f64));
-        let help = "Commands refused for their number of arguments, their user or a full disk.";
-        self.counters("chainring_commands_rejected_total", help, rejected);
+        self.numbers(&families::REJECTED, rejected);
         let mut errors = source.server.errors();
         // Prometheus misses the first increase of a series that does not start at 0.
         for code in ["TRYAGAIN", "UNKNOWN", "OOM"] {
             errors.entry(code.to_string()).or_default();
         }
-        let errors = errors.iter().map(|(code, count)| (vec![label("code", code)], *count as f64));
-        self.counters("chainring_error_replies_total", "Error replies, by their code.", errors);
+        let errors = errors.iter().map(|(code, count)| (vec![code.clone()], *count as f64));
+        self.numbers(&families::ERRORS, errors);
     }
 
-    fn gauges(
-        &mut self,
-        name: &str,
-        help: &str,
-        all: impl IntoIterator<Item = (Vec<LabelPair>, f64)>,
-    ) {
-        self.add((name, help, MetricType::GAUGE), all, |metric, number| {
-            let mut gauge = Gauge::default();
-            gauge.set_value(number);
-            metric.set_gauge(gauge);
-        });
+    /// Adds a counter or a gauge without labels, if it has a value.
+    fn number(&mut self, family: &Family, number: Option<f64>) {
+        self.numbers(family, number.map(|number| (Vec::new(), number)));
     }
 
-    fn counters(
-        &mut self,
-        name: &str,
-        help: &str,
-        all: impl IntoIterator<Item = (Vec<LabelPair>, f64)>,
-    ) {
-        self.add((name, help, MetricType::COUNTER), all, |metric, number| {
-            let mut counter = Counter::default();
-            counter.set_value(number);
-            metric.set_counter(counter);
+    /// Adds the series of a counter or a gauge.
+    fn numbers(&mut self, family: &Family, all: impl IntoIterator<Item = (Labels, f64)>) {
+        self.add(family, all, |metric, number| {
+            if family.kind == MetricType::COUNTER {
+                let mut counter = Counter::default();
+                counter.set_value(number);
+                metric.set_counter(counter);
+            } else {
+                let mut gauge = Gauge::default();
+                gauge.set_value(number);
+                metric.set_gauge(gauge);
+            }
         });
     }
 
     fn histograms<'a>(
         &mut self,
-        name: &str,
-        help: &str,
-        all: impl IntoIterator<Item = (Vec<LabelPair>, &'a Latencies)>,
+        family: &Family,
+        all: impl IntoIterator<Item = (Labels, &'a Latencies)>,
     ) {
-        self.add((name, help, MetricType::HISTOGRAM), all, |metric, latencies| {
+        self.add(family, all, |metric, latencies| {
             let buckets = BUCKETS.map(|micros| {
                 let mut bucket = Bucket::default();
                 bucket.set_upper_bound(micros as f64 / 1e6);
@@ -177,12 +158,13 @@ impl Families {
     /// Adds a family, unless it has no series.
     fn add<T>(
         &mut self,
-        (name, help, kind): (&str, &str, MetricType),
-        series: impl IntoIterator<Item = (Vec<LabelPair>, T)>,
+        Family { kind, name, labels, help }: &Family,
+        series: impl IntoIterator<Item = (Labels, T)>,
         fill: impl Fn(&mut Metric, T),
     ) {
-        let metrics = series.into_iter().map(|(labels, value)| {
-            let mut metric = Metric::from_label(labels);
+        let metrics = series.into_iter().map(|(values, value)| {
+            debug_assert_eq!(values.len(), labels.len(), "{name}");
+            let mut metric = Metric::from_label(labels.iter().zip(values).map(label).collect());
             fill(&mut metric, value);
             metric
         });
@@ -193,15 +175,15 @@ impl Families {
         let mut family = MetricFamily::default();
         family.set_name(name.to_string());
         family.set_help(help.to_string());
-        family.set_field_type(kind);
+        family.set_field_type(*kind);
         family.set_metric(metrics);
         self.0.push(family);
     }
 }
 
-fn label(name: &str, value: &str) -> LabelPair {
+fn label((name, value): (&&str, String)) -> LabelPair {
     let mut label = LabelPair::default();
     label.set_name(name.to_string());
-    label.set_value(value.to_string());
+    label.set_value(value);
     label
 }

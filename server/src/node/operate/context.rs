@@ -1,4 +1,33 @@
 //! The state that a running node's tasks share, and its sections of `INFO`.
+//!
+//! # Fields
+//!
+//! - `protocol`, `node`: `chain` or `ring`, and this node's id.
+//! - `zone`: Its zone, if it has one.
+//! - `ready`: `yes` if the node is a full member and can serve every command. `/health/ready`,
+//!   `SENTINEL` and `CLUSTER` go by the same.
+//! - `in_contact`: `no` while the node cannot reach a majority.
+//! - `move`: At the head of a chain that gives up keys: the progress of that move, as text.
+//! - `problems`: What makes the cluster `DEGRADED` at this node, as text; normally empty.
+//! - `warnings`: What needs attention but does not change the verdict; normally empty.
+//! - `room_bytes`: Free space for the node's largest store. Below 256 MiB, writes other than
+//!   deletes are refused.
+//! - `operations_under_way`: Client operations in flight.
+//! - `epoch`: The number of the replica's current view. It rises with each membership change.
+//! - `settings_differ`: Settings that other nodes have with a different value.
+//! - `datagrams_in_trouble`: Datagrams refused or not sent, as `status` lists them.
+//! - `log_lines_lost`: Log lines that were dropped.
+//! - `memory_mib`, `smallest_memory_mib`: This node's memory, and the smallest among the nodes,
+//!   which limits commands.
+//! - `long_step_ms`: How long the node has been working on its current command or entry. Usually 0.
+//! - `sync_median_us`: The median of the syncs in the last 10 s, or in up to 60 s to have three;
+//!   else empty.
+//! - `slow_members`: The members that slow this node's chain; normally empty.
+//! - `http_address`: The node's HTTP port; empty if it is off.
+//! - `coordinator_epoch`, `coordinator_suspects`: On a coordinator: the newest view that it knows
+//!   to be decided, and the nodes that it suspects.
+//! - `tls_certificate_expires_at`, `tls_certificate_expires_in_seconds`: With TLS: when the
+//!   certificate expires, as Unix time and from now.
 
 use super::contact::Reach;
 use super::{Access, Clocks, Notices, Operate, SlowMembers};

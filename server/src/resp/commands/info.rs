@@ -8,6 +8,61 @@
 //! monitoring tools poll every few seconds. So the count is cached. It is refreshed when it is
 //! older than a second, and older than twenty times the time that it took. A count in progress
 //! continues even if its client disconnects.
+//!
+//! # Fields
+//!
+//! - `chainring_version`, `redis_version`: Chainring's version, and the Redis version that clients
+//!   can expect.
+//! - `os`, `arch_bits`, `executable`, `process_id`, `tcp_port`: The platform, the process and its
+//!   client port.
+//! - `run_id`, `master_replid`: An id that changes when the node restarts.
+//! - `server_time_usec`, `uptime_in_seconds`, `uptime_in_days`: Unix time, and time since the
+//!   start.
+//! - `connected_clients`, `maxclients`, `mem_clients`: Connections, their limit, and the bytes that
+//!   they hold.
+//! - `blocked_clients`, `total_blocking_keys`, `total_blocking_keys_on_nokey`: Connections that
+//!   wait in a blocking command, the keys that they wait for, and those of them that `XREADGROUP`
+//!   waits for.
+//! - `maxmemory`, `maxmemory_human`: The `used_memory` above which this node refuses commands that
+//!   add data; 0 unless `CONFIG SET` has set it.
+//! - `number_of_cached_scripts`: Scripts in this node's cache.
+//! - `used_memory`, `used_memory_human`: Resident memory without the mapped store.
+//! - `used_memory_rss`, `used_memory_rss_human`, `used_memory_peak`, `used_memory_peak_human`:
+//!   Resident memory with the mapped store, and its peak.
+//! - `total_system_memory`, `total_system_memory_human`: The machine's memory.
+//! - `total_connections_received`, `rejected_connections`, `evicted_clients`: Connections accepted,
+//!   refused at the limit, and closed for using too much memory.
+//! - `total_commands_processed`, `instantaneous_ops_per_sec`: Commands, and their recent rate.
+//! - `total_error_replies`: Replies that were errors.
+//! - `expired_keys`: Keys that have expired in this node's chain. Every member counts them. On a
+//!   ring it is always 0.
+//! - `total_net_input_bytes`, `total_net_output_bytes`: Bytes from and to clients.
+//! - `acl_access_denied_auth`, `acl_access_denied_cmd`, `acl_access_denied_key`,
+//!   `acl_access_denied_channel`: Failed logins, and commands, keys and channels denied to a user.
+//! - `role`, `master_link_status`: `master`. A node that cannot reach a majority reports `slave`,
+//!   and the link as `down`.
+//! - `used_cpu_user`, `used_cpu_sys`, `used_cpu_user_children`, `used_cpu_sys_children`: CPU
+//!   seconds.
+//! - `pubsub_clients`, `pubsub_channels`, `pubsub_patterns`: This node's subscribers, and the
+//!   channels and patterns that they have subscribed to.
+//! - `tracking_clients`, `tracking_total_keys`, `tracking_total_items`, `tracking_total_prefixes`:
+//!   This node's tracking connections, the distinct keys that they track, the pairs of a connection
+//!   and a key, and the tracked prefixes.
+//! - `db0`: A recent count of the keys in the whole cluster, or with `cluster-mode` in the node's
+//!   chain; absent if there are none.
+//! - `cluster_enabled`: 1 with `cluster-mode`, and otherwise 0.
+//! - `availability_zone`: The node's zone.
+//! - `loading`: 1 while a node of a chain cannot confirm a subscription, as after its start.
+//!   Libraries such as ioredis wait for 0.
+//! - `master_repl_offset`: A positive number that rises with the node's writes, by which libraries
+//!   choose replicas.
+//! - `redis_mode`, `multiplexing_api`, `mem_allocator`, `maxmemory_policy`, `aof_enabled`,
+//!   `aof_last_write_status`, `rdb_last_bgsave_status`, `master_failover_state`, `master_replid2`,
+//!   `second_repl_offset`: Constants, for compatibility.
+//! - `cluster_connections`, `watching_clients`, `evicted_keys`, `async_loading`,
+//!   `rdb_changes_since_last_save`, `rdb_bgsave_in_progress`, `aof_rewrite_in_progress`,
+//!   `aof_rewrite_scheduled`, `connected_slaves`, `repl_backlog_active`, `repl_backlog_size`,
+//!   `repl_backlog_first_byte_offset`, `repl_backlog_histlen`: Always 0.
 
 mod counters;
 

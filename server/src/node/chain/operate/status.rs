@@ -1,4 +1,26 @@
 //! The status of a chain's node, for `INFO` and `CHAINRING STATUS`.
+//!
+//! # Fields
+//!
+//! - `chain_number`, `chain`: The node's chain, and its members from head to tail.
+//! - `chain_role`: `head`, `middle`, `tail`, `head and tail`, `learner` (joining) or `not a
+//!   member`.
+//! - `lease`: Whether the replica holds a read lease; `not needed` without coordinators.
+//! - `received`, `committed`: The highest log index received, and the highest applied.
+//! - `import_state`: `none`, `loading`, `following`, `interrupted`, `failed` or `finished`.
+//! - `import_unfinished`, `import_running`, `import_expiry_delay_seconds`: Whether an import is
+//!   unfinished, whether it has made progress in the last minute, and how much later its keys
+//!   expire. The delay is empty while a snapshot loads.
+//! - `cluster_time_ms`: The time by which keys expire, as Unix time in ms. Empty from a start until
+//!   enough clocks agree.
+//! - `keys`: Keys in this replica.
+//! - `retained_from`, `retained_bytes`: The first index and the size of the log that is kept for
+//!   returning members.
+//! - `returns_caught_up`, `returns_begun_anew`: How often this node rejoined by catching up from
+//!   the log, and by a full resync.
+//! - `last_return_missed`: Entries that it fetched when it last caught up.
+//! - `coordinator_false_suspicions`: On a coordinator: suspicions of members that were alive. If it
+//!   keeps rising, raise `suspect`.
 
 use crate::node::chain::ChainProtocol;
 use crate::node::observe::ActorStatus;

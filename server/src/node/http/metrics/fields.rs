@@ -1,13 +1,15 @@
 //! Maps `INFO` fields to Prometheus metrics. A metric is omitted if the node lacks its field.
 
+use super::families::Family;
 use Value::{Any, Number, Words, Yes};
+use prometheus::proto::MetricType;
 
 /// A field of `INFO`, and its metric: a counter if the name ends in `_total`, and else a gauge.
 pub(super) struct Field {
     pub field: &'static str,
     pub value: Value,
-    pub name: &'static str,
-    pub help: &'static str,
+    name: &'static str,
+    help: &'static str,
 }
 
 /// How the text of a field becomes a number.
@@ -41,6 +43,12 @@ const fn field(field: &'static str, value: Value, name: &'static str) -> Field {
 impl Field {
     const fn help(self, help: &'static str) -> Field {
         Field { help, ..self }
+    }
+
+    pub fn family(&self) -> Family {
+        let is_counter = self.name.ends_with("_total");
+        let kind = if is_counter { MetricType::COUNTER } else { MetricType::GAUGE };
+        Family { kind, name: self.name, labels: &[], help: self.help }
     }
 }
 

@@ -1,4 +1,20 @@
 //! A ring node's `INFO` fields and `CHAINRING STATUS` reply.
+//!
+//! # Fields
+//!
+//! - `view`: `stable`, or `joint` while membership changes.
+//! - `member`: Whether this node is in the ring.
+//! - `members`, `next_members`: The members before and after the current change; the same if
+//!   stable.
+//! - `replicas`: Copies of each key.
+//! - `ranges_to_fetch`: Token ranges that this node still has to fetch.
+//! - `keys_read_in_groups`: Keys whose reads have shared their messages with other keys.
+//! - `keys_written_in_groups`: The same for writes. A group of writes may have one key.
+//! - `keys_behind`, `keys_copied`: Keys for which anti-entropy found this replica out of date, and
+//!   keys that it has repaired.
+//! - `tombstones`: Deleted keys not yet purged. They accumulate while a replica is down.
+//! - `alive`, `gone`: The number of nodes that the failure detector considers alive, and the nodes
+//!   that it considers failed.
 
 use crate::node::observe::ActorStatus;
 use crate::node::operate::Context;

@@ -1,11 +1,8 @@
-//! Holds `docs/reference/models.md` to the catalogue. `cargo xtask regen reference` writes the
-//! page.
+//! The page of the models, from the catalogue.
 
 use chainring_proofs::catalogue::{self, Effort, Entry};
 use chainring_proofs::checker::run::grouped;
 use chainring_proofs::{components, record};
-
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/models.md");
 
 const HEAD: &str = "\
 # Models
@@ -49,9 +46,5 @@ fn page() -> String {
 
 #[test]
 fn the_page_lists_each_model_with_its_states_and_bounds() {
-    if std::env::var_os("UPDATE").is_some() {
-        std::fs::write(PAGE, page()).unwrap();
-    }
-    let is_current = std::fs::read_to_string(PAGE).is_ok_and(|text| text == page());
-    assert!(is_current, "run `cargo xtask regen reference`");
+    super::hold("models.md", &page());
 }
