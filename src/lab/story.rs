@@ -3,6 +3,22 @@
 use chainring_proofs::claim::Claim;
 use chainring_proofs::internal::is_definite;
 use chainring_proofs::picture::{Ending, Kind, Operation, Picture, Row};
+use chainring_proofs::runs::Variant;
+
+/// Prints the run of a model up to its violation of `property`, and returns the path to there.
+pub fn say_counterexample(
+    variant: &Variant,
+    path: &str,
+    property: &str,
+    is_verbose: bool,
+) -> String {
+    let path = variant.shortened(path, property);
+    match variant.picture(&path, None) {
+        Ok(picture) => say(&picture, property, is_verbose),
+        Err(error) => say!("  {error}"),
+    }
+    path
+}
 
 /// Prints a run that violates `property`. `is_verbose` prints each message with all its fields.
 pub fn say(picture: &Picture, property: &str, is_verbose: bool) {

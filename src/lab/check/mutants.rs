@@ -169,11 +169,7 @@ fn say_verdict(catch: &Catch) -> Option<&Trace> {
 
 fn print(variant: &Variant, catch @ Catch { property, .. }: &Catch, verbose: bool) {
     let Some(trace) = say_verdict(catch) else { return };
-    let path = variant.shortened(&trace.path, property);
-    match variant.picture(&path, None) {
-        Ok(picture) => story::say(&picture, property, verbose),
-        Err(error) => say!("  {error}"),
-    }
+    let path = story::say_counterexample(variant, &trace.path, property, verbose);
     if *property == Claim::CanFinish.name() {
         say!("  From here no run finishes.");
     } else if variant.entry().steps == Steps::Fair && !path.contains(AGAIN) {

@@ -174,10 +174,6 @@ fn print_trace(entry: Option<&Entry>, report: &Report, property: &str, verbose: 
     say!("\n  `{property}` is violated after these steps:");
     let Some(entry) = entry else { return mutants::say_component_run(&report.name, None, trace) };
     let variant = Variant::new(entry.clone(), None);
-    let path = variant.shortened(&trace.path, property);
-    match variant.picture(&path, None) {
-        Ok(picture) => story::say(&picture, property, verbose),
-        Err(error) => say!("  {error}"),
-    }
+    let path = story::say_counterexample(&variant, &trace.path, property, verbose);
     variant::say_how_to_open(&variant, &path);
 }
