@@ -69,10 +69,10 @@ fn record_node(call: &Call<'_, ring::actor::Actor>, steps: &mut Steps) -> Verdic
     call.of_node().map_or(Ok(()), |call| record(&call, steps))
 }
 
-/// Visits the models in which a ring's actors get orders from their node.
+/// Visits the models in which a ring's actors get rare messages, such as orders from their node.
 fn search_orders() -> BTreeSet<Kind> {
-    for model in [group_writes::stop(None), group_writes::repair(None), group_writes::upgrade(None)]
-    {
+    use group_writes::{reads, repair, stop, upgrade};
+    for model in [stop, repair, upgrade, reads].map(|model| model(None)) {
         visit(&model.refining(record_node, INTACT), usize::MAX);
     }
     TAKEN.take()

@@ -1,6 +1,6 @@
 //! `--otlp`: a collector reads back the spans of one write.
 
-use super::send;
+use super::{field, send};
 use crate::harness::{self, Cluster, PATIENCE, Protocol, answer, eventually};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -84,6 +84,30 @@ fn a_collector_gets_the_spans_of_one_write_from_three_nodes() {
             assert_eq!(lengths, [32, 16]);
         }
     }
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_ring_that_exports_spans_reads_in_groups_and_has_their_spans() {
+    let collector = TcpListener::bind("127.0.0.1:0").unwrap();
+    collector.set_nonblocking(true).unwrap();
+    let url = format!("http://{}", collector.local_addr().unwrap());
+    let mut cluster = Cluster::of(Protocol::Ring, 3);
+    cluster.until_newest_level();
+    cluster.kill(0);
+    let mut command = cluster.command(0);
+    command.args(["--otlp", &url, "--otlp-sample", "1"]);
+    let _node = harness::start(&mut command, &cluster.log_file(0));
+    eventually("all are healthy", || cluster.words().starts_with("HEALTHY"));
+    let mut client = cluster.connect(0);
+    eventually("keys are read in groups", || {
+        answer(|| send::<()>(&mut client, "MGET a b c d e f g h"));
+        field(&cluster, 0, "keys_read_in_groups").unwrap() != "0"
+    });
+    eventually("a read has a span", || {
+        let mut spans = collector.accept().into_iter().flat_map(|(stream, _)| collect(stream));
+        spans.any(|(_, it)| it["name"] == "read" && it["parentSpanId"] == "")
+    });
 }
 
 #[test]

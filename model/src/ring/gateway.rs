@@ -706,6 +706,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         if self.keeps(Mechanism::RiderOfView) {
             state.kept.clear();
         }
+        std::mem::take(&mut state.groups).into_values().for_each(|group| group.end(out));
         for number in state.lanes.keys().copied().collect::<Vec<_>>() {
             let Some(lane) = state.lanes.get(&number) else { continue };
             match &lane.pending {

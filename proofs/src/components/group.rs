@@ -38,9 +38,9 @@ pub(super) fn systems() -> [System; 3] {
     [
         System::new(
             "group",
-            "3 nodes; 1 group of 2 keys, from a replica's node or from another; 1 write, 1 copy \
-             and 1 move of the ring beside it; any loss and delay",
-            7_545,
+            "3 nodes; 1 group of 2 keys, which may time out, from a replica's node or from \
+             another; 1 write, 1 copy and 1 move of the ring beside it; any loss and delay",
+            11_653,
             |fault| Setup { groups: 1, fault },
             &[
                 ("a group adds up votes for two ballots", Gateway(Rule::OneBallot), CHOSEN),

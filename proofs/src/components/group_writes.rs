@@ -1,4 +1,4 @@
-//! Small rings whose clients write in groups, and whose nodes keep their promises in memory.
+//! Small rings whose clients write or read in groups, and whose nodes keep their promises in memory.
 
 use super::System;
 use crate::claim::Claim;
@@ -121,8 +121,16 @@ fn of_levels_and_limits() -> [System; 3] {
     ]
 }
 
-fn of_rare_inputs() -> [System; 4] {
+fn of_rare_inputs() -> [System; 5] {
     [
+        System::new(
+            "group-reads",
+            "3 nodes, of which 1 has only a copy of a key; 1 group that reads this key and an \
+             absent one, and whose keys may go on alone; 1 attempt",
+            597,
+            reads,
+            &[],
+        ),
         System::new(
             "group-large",
             "3 nodes, of which the gateway's has an older value that fits a group, and the others \
@@ -169,7 +177,7 @@ fn searched(setup: &Setup, variant: Variant) -> Model {
         invariants::at_most_once::<_, DEFAULT_RECENT>(),
         invariants::durable(),
         invariants::promises_on_disk(),
-        Property::sometimes("all writes return", finished),
+        Property::sometimes("all operations return", finished),
     ];
     properties.into_iter().fold(model, Model::property)
 }
@@ -280,6 +288,23 @@ fn large(without: Option<MemoryRule>) -> Model {
     let setup = Setup::new([Client::new(0, [COUNT])]).attempts(2);
     let setup = setup.planted([0], Planted::value(0, "1")).planted([1, 2], Planted::value(1, "22"));
     without_resends(searched(&setup, Variant { limits: SMALL, ..lacking(without) }))
+}
+
+pub(crate) fn reads(without: Option<MemoryRule>) -> Model {
+    let ops = ["x", "y"].map(|key| (key.into(), Op::Get)).into();
+    let setup = Setup::new([Client { ops, ..Client::new(0, []) }]).attempts(1);
+    let value = Planted::value(0, "1");
+    let setup = setup.planted([0, 2], value).planted([1], value.copied());
+    let asks_spare = Property::sometimes("a group asks a third node", |_, state: &Searched| {
+        let mut messages = state.system.messages();
+        messages.any(|it| it.dst == 2.into() && matches!(it.msg, Message::ReadKeys(_)))
+    });
+    // Only the group's timer fires.
+    searched(&setup, lacking(without)).property(asks_spare).scope(|system, action| {
+        let ActorModelAction::Timeout(id, Timer::Resend(lane)) = action else { return true };
+        let state = system.states().nth(usize::from(*id));
+        matches!(state, Some(ActorState::Gateway(it)) if it.groups.contains_key(lane))
+    })
 }
 
 fn absent(without: Option<MemoryRule>) -> Model {

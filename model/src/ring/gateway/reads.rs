@@ -1,8 +1,9 @@
 //! The gateway's part in a [group of reads](crate::ring::group).
 //!
 //! A group has a request slot of its own, and that slot's [`Timer::Resend`]. It first asks the
-//! replicas that its client expects to be fastest. When the timer fires it asks the others, and
-//! when that is in vain it ends. It returns each key as soon as that has its verdict.
+//! replicas that its client expects to be fastest. When those have answered in vain, or the timer
+//! fires, it asks the others. It ends when that is in vain too, or with its view. It returns each
+//! key as soon as that has its verdict.
 
 use super::{Gateway, ProposerState, RequestSlot};
 use crate::kv::OpId;
@@ -27,8 +28,6 @@ pub struct ReadGroup {
     client: Id,
     /// The group's ID, which names its request slot.
     pub id: OpId,
-    /// The epoch in which the replicas were asked.
-    pub epoch: u64,
     /// The votes so far.
     pub count: GroupRead,
     /// The reads, each until it has its verdict.
@@ -65,7 +64,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let wait = if spare.is_empty() { self.timeouts.resend.start } else { SPARE_DELAY };
         ask(requests, id, wait, out);
         let reads = reads.into_iter().map(Some).collect();
-        let group = ReadGroup { client, id, epoch: state.view.epoch, count, reads, spare };
+        let group = ReadGroup { client, id, count, reads, spare };
         state.groups.insert(id.lane, group);
     }
 
@@ -78,12 +77,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         out: &mut Out<Actor<S, M>>,
     ) {
         let lane = votes.id.lane;
-        let is_awaited = |it: &ReadGroup| it.epoch == state.view.epoch && it.count.awaits(src);
-        if !state.groups.get(&lane).is_some_and(is_awaited) {
+        if !state.groups.get(&lane).is_some_and(|it| it.count.awaits(src)) {
             return;
         }
         let groups = &mut state.to_mut().groups;
-        let Some(ReadGroup { client, id, count, reads, .. }) = groups.get_mut(&lane) else {
+        let Some(ReadGroup { client, id, count, reads, spare }) = groups.get_mut(&lane) else {
             return;
         };
         let mut answer = ReturnReads::of(*id);
@@ -102,6 +100,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             answer.unneeded = Some(count.unanswered().collect());
             groups.remove(&lane);
             out.cancel_timer(Timer::Resend(lane));
+        } else if count.unanswered().count() == spare.len() {
+            ask(std::mem::take(spare), *id, self.timeouts.resend.start, out);
         }
         if !(answer.returns.is_empty() && answer.alone.is_empty()) {
             out.send(client, Message::ReturnReads(answer));
@@ -117,10 +117,18 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     ) {
         let Some(mut group) = state.groups.remove(&lane) else { return };
         if group.spare.is_empty() {
-            return out.send(group.client, give_up(group.id, group.reads.into_iter().flatten()));
+            return group.end(out);
         }
         ask(std::mem::take(&mut group.spare), group.id, self.timeouts.resend.start, out);
         state.groups.insert(lane, group);
+    }
+}
+
+impl ReadGroup {
+    /// Tells the client that the reads without a verdict go on alone.
+    pub(super) fn end<S: Store<Key, Row>, M: Mechanisms>(self, out: &mut Out<Actor<S, M>>) {
+        out.cancel_timer(Timer::Resend(self.id.lane));
+        out.send(self.client, give_up(self.id, self.reads.into_iter().flatten()));
     }
 }
 

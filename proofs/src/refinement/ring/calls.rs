@@ -58,7 +58,7 @@ pub fn map_call<S: Store<Key, Row>, M: Mechanisms>(
         {
             let io = &Exchange::of(call.id, call.actor);
             let reads = Reads { io, own: gateway.replica(), before, after };
-            reads.map(received, call.sent().map(|(_, msg)| msg), steps.of("ring"))
+            reads.map(received, call.sent(), steps.of("ring"))
         }
         _ => Ok(()),
     }

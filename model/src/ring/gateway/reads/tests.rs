@@ -138,10 +138,32 @@ fn votes_count_neither_in_a_later_view_nor_for_a_later_group() {
     assert!(gateway.ignores(0, votes([1, 1])));
     let view = View::joint(view().epoch + 1, view().old, Ring::of([0, 1, 3].map(Id::from)));
     let install = crate::coordinator::Msg::Install(crate::coordinator::msg::Install { view });
-    gateway.hears(9, Message::Views(install));
+    let sent = gateway.hears(9, Message::Views(install));
+    let [(CLIENT, Message::ReturnReads(last))] = &sent[..] else { panic!("{sent:?}") };
+    assert_eq!((last.id, &last.alone), (next.id, &vec![id(0), id(1)]));
     let Message::Votes(answer) = votes([1, 1]) else { unreachable!() };
-    assert!(gateway.ignores(0, Message::Votes(Votes { id: next.id, ..answer })));
-    let last = InvokeReads { id: OpId { seq: 3, ..id(GROUP) }, ..invoke(&[]) };
-    assert_eq!(gateway.hears(CLIENT, Message::InvokeReads(last)).len(), 1);
-    assert_eq!(gateway.fires(TIMER), [], "the second group is replaced too");
+    assert!(
+        is_idle(&gateway) && gateway.ignores(0, Message::Votes(Votes { id: next.id, ..answer }))
+    );
+}
+
+#[test]
+fn a_group_that_cannot_be_read_replaces_the_one_in_its_slot() {
+    let mut gateway = started(0, view());
+    asked(&mut gateway, invoke(&[]));
+    let mut next = InvokeReads { id: OpId { seq: 2, ..id(GROUP) }, ..invoke(&[]) };
+    next.reads[0].op = Op::Delete;
+    assert_eq!(gateway.hears(CLIENT, Message::InvokeReads(next)).len(), 1);
+    assert_eq!(gateway.fires(TIMER), []);
+}
+
+#[test]
+fn spare_replicas_are_asked_at_once_when_the_others_have_answered_in_vain() {
+    let mut gateway = started(0, view());
+    asked(&mut gateway, invoke(&[2]));
+    let copy = Some(KeyVote { accepted: ballot(1), voted: false, value: Some("v".into()) });
+    let copies = Votes { id: id(GROUP), votes: vec![copy; 2] };
+    assert_eq!(gateway.hears(0, Message::Votes(copies)), []);
+    assert!(matches!(gateway.hears(1, votes([1, 1]))[..], [(2, Message::ReadKeys(_))]));
+    assert_eq!(gateway.hears(2, votes([1, 1])), answer(&[0, 1], &[], Some(&[])));
 }

@@ -34,9 +34,16 @@ pub(super) struct Reads {
     answers: mpsc::UnboundedReceiver<ReturnReads>,
     /// The sequence number of the newest group.
     newest: u64,
-    /// The batches of each group, until they are returned. An empty list is a free slot.
-    in_flight: [Vec<Option<KeyBatch>>; GROUPS],
+    in_flight: [Group; GROUPS],
     spare: BTreeSet<Id>,
+}
+
+/// A group in flight, or a free slot if it has no batches.
+#[derive(Default)]
+struct Group {
+    seq: u64,
+    /// The batches, each until it is returned.
+    batches: Vec<Option<KeyBatch>>,
 }
 
 impl Reads {
@@ -50,13 +57,15 @@ impl Reads {
     /// Submits as many of `batches` as there is room for, and leaves the others there.
     pub fn submit(&mut self, batches: &mut Vec<KeyBatch>) {
         while !batches.is_empty()
-            && let Some(place) = self.in_flight.iter().position(Vec::is_empty)
+            && let Some(place) = self.in_flight.iter().position(|it| it.batches.is_empty())
         {
             let first = batches.len().saturating_sub(MAX_KEYS);
             if !self.invoke(place, &batches[first..]) {
                 return;
             }
-            self.in_flight[place].extend(batches.drain(first..).map(Some));
+            let group = &mut self.in_flight[place];
+            group.seq = self.newest;
+            group.batches.extend(batches.drain(first..).map(Some));
         }
     }
 
@@ -91,7 +100,8 @@ impl Reads {
     ) {
         let ReturnReads { id: group, returns, alone, unneeded, .. } = answer;
         let place = group.lane.wrapping_sub(FIRST_LANE) / LANES_OF_GROUP;
-        let Some(batches) = self.in_flight.get_mut(place as usize) else { return };
+        let own = self.in_flight.get_mut(place as usize).filter(|it| it.seq == group.seq);
+        let Some(Group { batches, .. }) = own else { return };
         let chosen = returns.len() as u64;
         let returned = returns.into_iter().map(|it| (it.id, Some(it.outcome)));
         for (id, outcome) in returned.chain(alone.into_iter().map(|id| (id, None))) {
@@ -101,7 +111,7 @@ impl Reads {
             }
         }
         if let Some(unneeded) = unneeded {
-            batches.clear();
+            batches.drain(..).flatten().for_each(|batch| end(batch, None));
             self.spare = unneeded;
         }
         if let Some(gateway) = self.node.gateway(0) {
