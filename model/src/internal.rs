@@ -16,6 +16,7 @@ pub use crate::shaping::turns::{Rivals, Turns};
 use crate::chain::Replica;
 use crate::mechanism::Mechanisms;
 use crate::ring::{Actor, ActorState, Key, MemoryRule, Message, Row, group};
+use crate::shipped::ChainActors;
 use crate::store::Store;
 
 /// Returns a ring's actor with other limits.
@@ -51,6 +52,14 @@ pub fn is_of_other_epoch<S: Store<Key, Row>, M: Mechanisms>(
 ) -> bool {
     let (Actor::Node(node), ActorState::Node(state)) = (actor, state) else { return false };
     node.foreign_epoch(state, msg).is_some()
+}
+
+/// Returns the builder of a chain whose replicas start at this feature level, and may read ahead.
+/// Each needs a [`ChainShaper`]. Without it, changes can overtake every page, which a learner then
+/// refuses.
+pub fn shaped<M>(mut actors: ChainActors<M>, level: u32) -> ChainActors<M> {
+    actors.level = Some(level);
+    actors
 }
 
 /// Returns whether a chain's replica may be sent pages that were read ahead.

@@ -49,7 +49,7 @@ pub enum Feature {
     /// Ring: the write of an absent key waits a moment for the promises of all replicas.
     AwaitedPromises,
     /// Chain: a tail sends pages before its learner asks, and the learner refuses stale ones. The
-    /// released [`ChainActor`](chain::ChainActor) does neither.
+    /// feature needs a node's traffic shaping, so it has no effect in other programs.
     ReadAhead,
 }
 
@@ -112,7 +112,8 @@ pub struct ChainActors<M> {
     lease_when_alone: bool,
     probes: bool,
     reads_ahead: bool,
-    level: u32,
+    /// The feature level at the start, if the replica runs behind a node's shaper.
+    pub(crate) level: Option<u32>,
     machine: Option<&'static dyn Machine>,
     mechanisms: M,
 }
@@ -133,16 +134,10 @@ impl<M: Mechanisms> ChainActors<M> {
             lease_when_alone: true,
             probes: true,
             reads_ahead: true,
-            level: 1,
+            level: None,
             machine: None,
             mechanisms,
         }
-    }
-
-    /// Sets the feature level with which replicas start, in place of 1. It has the same conditions
-    /// as [`chain::Message::Level`].
-    pub fn at_level(self, level: u32) -> Self {
-        ChainActors { level, ..self }
     }
 
     /// Sets the state machine with which replicas execute batches.
@@ -203,7 +198,8 @@ impl<M: Mechanisms> ChainActors<M> {
     pub fn replica<S: Store<chain::Key, chain::Row>>(&self) -> Replica<S, M> {
         let replica = Replica::with(self.timeouts.clone(), self.mechanisms.clone());
         let replica = replica.copies(self.copies).retaining(self.retain_bytes);
-        let replica = replica.reading_ahead(self.reads_ahead).at_level(self.level);
+        let replica = replica.reading_ahead(self.reads_ahead && self.level.is_some());
+        let replica = replica.at_level(self.level.unwrap_or(1));
         let replica = if self.lease_when_alone { replica.alone_with_lease() } else { replica };
         let replica = self.machine.into_iter().fold(replica, Replica::executing);
         if self.probes { replica.probing() } else { replica }
@@ -368,7 +364,10 @@ mod tests {
     #[test]
     fn each_feature_of_a_chain_is_on_until_it_is_switched_off() {
         type Disk = MapStore<chain::Key, chain::Row>;
-        let all = ChainActors::new(chain::Timeouts::default(), 2, 1000, Intact);
+        let all = crate::internal::shaped(
+            ChainActors::new(chain::Timeouts::default(), 2, 1000, Intact),
+            1,
+        );
         assert_eq!(all.switched_off(), []);
         for feature in Feature::OF_CHAIN {
             let less = all.clone().without(*feature);

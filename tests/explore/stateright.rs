@@ -93,6 +93,21 @@ fn a_failover_starts_with_the_crash_and_its_next_steps_are_in_sight() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
+fn the_search_of_the_readmes_model_completes() {
+    let Some(mut browser) = Browser::start() else { return };
+    let explorer = Explorer::start(&["chain-new-head"]);
+    browser.open(&explorer.stateright);
+    click(&mut browser, "Run to completion");
+    eventually("the search ends", || ask(&explorer, "/.status")["done"] == true);
+    let status = ask(&explorer, "/.status");
+    for property in status["properties"].as_array().expect("a list") {
+        assert_eq!(property[2].is_null(), property[0] != "Sometimes", "{property}");
+    }
+    assert_eq!(browser.close(), Vec::<String>::new());
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "needs a tool: run `cargo test --release --workspace`")]
 fn the_property_that_a_mutant_violates_is_shown() {
     let Some(mut browser) = Browser::start() else { return };
     let explorer = Explorer::start(&["--mutant", "no epoch check"]);

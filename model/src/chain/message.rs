@@ -75,8 +75,8 @@ pub enum Message {
     Synced(Durable),
     /// A replica asks the head, or another member, for its commit index.
     CommitQuery(Unsure),
-    /// A node tells its replica which feature level it has stored. From level 3 on a tail reads
-    /// ahead, so send that only if the process delays `ReadAhead` while the link is full.
+    /// A node tells its replica which feature level it has stored. From level 3 on, the tail of a
+    /// node reads ahead.
     Level(u32),
 }
 

@@ -6,7 +6,7 @@ mod disks;
 mod shipped;
 mod unreduced;
 
-pub(super) use shipped::shows_failover;
+pub(super) use shipped::{is_upgraded, shows_failover};
 
 use super::reached::Reached;
 use super::setup::{Client, Fault, Mortal, Setup, Since, Stored};
@@ -1117,13 +1117,7 @@ fn grows() -> Vec<Named> {
         entry(
             "grow-ahead",
             "a tail reads pages ahead, from any moment and at any pace, while a key is deleted",
-            Setup {
-                hears_late: true,
-                ..Setup::new(1, [Client::new([Op::Delete]).on(0, "y")])
-                    .stored(Stored::Values)
-                    .teaching(1)
-                    .reached([HandedOver, LearnerLags, Buried])
-            },
+            shipped::upgrade(),
         ),
         entry(
             "grow-batch",

@@ -12,6 +12,7 @@ pub(super) use changes::Change;
 pub(super) use faults::Fault;
 
 use super::access::FIRST_EPOCH;
+use super::models::is_upgraded;
 use super::reached::Reached;
 use crate::checker::schedule::OUTSIDE;
 use chainring_model::chain::msg::{Durable, Update};
@@ -25,7 +26,7 @@ use stateright::actor::{Envelope, Id};
 pub use self::{CrashTargets as Mortal, PermanentFaults as Absent, Retention as Since};
 
 /// A client's operations and read settings.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Client {
     /// The index of the replica that the client's gateway reads from, or `None` for the tail.
     pub nearest: Option<usize>,
@@ -39,7 +40,7 @@ pub struct Client {
 
 /// The configuration of a chain model. Actor ids go to the replicas first, then to one gateway per
 /// client, then to the clients, and last to the coordinators.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Setup {
     /// How many replicas are in the first view's chain.
     pub replicas: usize,
@@ -490,7 +491,7 @@ impl Setup {
         all.extend(self.late.then(|| self.late_update()).into_iter().flatten());
         all.extend(self.finding());
         all.extend(self.leave_requests());
-        all.extend(self.decoded().is_upgraded.then(|| self.new_level()));
+        all.extend(is_upgraded(self).then(|| self.new_level()));
         all
     }
 

@@ -12,6 +12,7 @@ use crate::sorted::VecSet;
 use chainring_model::chain::msg::Request;
 use chainring_model::chain::{Actor, ActorState, Cursor, Key, Message, Reads, Replica};
 use chainring_model::chain::{Row, Timeouts, Timer, Transfer, View, replica};
+use chainring_model::internal::shaped;
 use chainring_model::internal::{ChainShaper, READS_AHEAD, Shaper};
 use chainring_model::kv::{Op, OpId, Outcome};
 use chainring_model::shaping::{self, Incoming, Link, Network};
@@ -135,8 +136,7 @@ impl World {
 impl Copying {
     fn actor(&self, id: usize) -> Actor<Disk, Without> {
         let build = ChainActors::new(Timeouts::default(), 1, 1 << 20, Without(None));
-        let replica =
-            build.without(Feature::LeaseWhenAlone).at_level(self.level).replica().parts(1);
+        let replica = shaped(build.without(Feature::LeaseWhenAlone), self.level).replica().parts(1);
         let is_lax = id == LEARNER && matches!(self.without, Some(Lack::Learner));
         Actor::Replica(if is_lax { replica.breaking(Rule::PagesFresh) } else { replica })
     }

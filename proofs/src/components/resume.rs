@@ -14,6 +14,7 @@ use chainring_model::chain::msg::{Caught, Reply, Request, Resumed};
 use chainring_model::chain::{Actor, ActorState, Cursor, Key, Message, Reads, Replica};
 use chainring_model::chain::{Report, Row, Timeouts, Timer, Transfer, View, replica};
 use chainring_model::coordinator::{self, msg::Install};
+use chainring_model::internal::shaped;
 use chainring_model::kv::{Op, OpId};
 use chainring_model::shipped::{ChainActors, Feature};
 use chainring_model::store::{MapStore, Store};
@@ -68,7 +69,7 @@ enum Action {
 }
 
 fn actor(copies: usize) -> Actor<Disk, Without> {
-    let build = ChainActors::new(Timeouts::default(), copies, 1 << 20, Without(None));
+    let build = shaped(ChainActors::new(Timeouts::default(), copies, 1 << 20, Without(None)), 1);
     let off = [Feature::LeaseWhenAlone, Feature::Probes, Feature::Complaints, Feature::Backoff];
     let build = off.into_iter().fold(build.executing(machine::INTACT), ChainActors::without);
     Actor::Replica(build.replica().parts(1))

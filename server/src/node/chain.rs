@@ -18,6 +18,7 @@ use chainring_model::chain::{
 };
 use chainring_model::coordinator::{self, Coordinator, Zones};
 use chainring_model::encoding::print_decoded;
+use chainring_model::internal::shaped;
 use chainring_model::kv::{self, Op, OpId};
 use chainring_model::session::Sessions;
 use chainring_model::shipped::ChainActors;
@@ -58,7 +59,7 @@ impl Protocol for ChainProtocol {
             // ring's failure detector.
             Role::Replica | Role::Member => {
                 let client = cluster.gateways_of(node).nth(chain as usize - 1);
-                let mut replica = actors.executing(&Redis).replica();
+                let mut replica = shaped(actors, 1).executing(&Redis).replica();
                 // Traces up to 0.1.9 record no memory, and replay with the replica's defaults.
                 if let Some(memory) = of.memory {
                     replica =

@@ -2,7 +2,7 @@
 //! many states for an exhaustive search, so only random walks cover that combination.
 
 use crate::chain::Reached::*;
-use crate::chain::{Client, CrashTargets, Setup};
+use crate::chain::{Client, CrashTargets, Setup, Stored};
 use crate::checker::entry::Entry;
 use chainring_model::kv::Op;
 
@@ -40,20 +40,30 @@ fn failover() -> Setup {
     three().like_a_node().views(1, 1).crashes(1, CrashTargets::Replicas)
 }
 
+/// The README's model. It retains no entries and has no probes for rolled-back disks, so that
+/// stateright's Explorer can search all its states.
 fn new_head() -> Setup {
     Setup::new(3, [Client::new([Op::Put("a".into()), Op::Get]).near(0)])
-        .like_a_node()
+        .copies(2)
         .views(1, 1)
         .suspects([0])
         .crashes(1, CrashTargets::Replica(0))
         .reached([ReadFound, HeadLost, RemovedUnaware, RecoveredAndServed])
 }
 
+pub(super) fn upgrade() -> Setup {
+    let setup = Setup::new(1, [Client::new([Op::Delete]).on(0, "y")]).stored(Stored::Values);
+    Setup { hears_late: true, ..setup.teaching(1).reached([HandedOver, LearnerLags, Buried]) }
+}
+
+/// Returns whether this is the model whose tail learns at any time of the feature level from which
+/// it reads ahead. The released `Setup` has no field for that.
+pub(in crate::chain) fn is_upgraded(setup: &Setup) -> bool {
+    upgrade().in_batches() == *setup
+}
+
 /// Returns whether this is one of the two models that must reach a failover. The released `Setup`
 /// and `Reached` have no room for that goal, and a user's setup must get no goal that it lacks.
 pub(in crate::chain) fn shows_failover(setup: &Setup) -> bool {
-    let is_same = |other: Setup| format!("{:?}", other.in_batches()) == format!("{setup:?}");
-    setup.crashes > 0
-        && setup.reached.contains(&HeadLost)
-        && (is_same(failover()) || is_same(new_head()))
+    [failover(), new_head()].into_iter().any(|other| other.in_batches() == *setup)
 }

@@ -3,11 +3,12 @@
 
 use super::Setup;
 use crate::chain::access::{ProofActor, ProofStore};
+use crate::chain::models::is_upgraded;
 use crate::machine;
 use chainring_model::Without;
 use chainring_model::chain::{Gateway, Nested, Script, Timeouts, retained_bytes};
 use chainring_model::coordinator::{self, Coordinator};
-use chainring_model::internal::READS_AHEAD;
+use chainring_model::internal::{READS_AHEAD, shaped};
 use chainring_model::shipped::{ChainActors, Feature};
 use chainring_model::store::Store;
 use stateright::actor::{Id, model_timeout};
@@ -27,7 +28,7 @@ impl Setup {
             (Feature::Complaints, !self.complaints || self.decoded().like_a_node),
             (Feature::LeaseWhenAlone, !self.anew && !self.decoded().like_a_node),
             (Feature::Probes, !self.decoded().like_a_node || self.joiners > 0),
-            (Feature::ReadAhead, !self.decoded().is_upgraded),
+            (Feature::ReadAhead, !is_upgraded(self)),
             (Feature::RejoinDelay, true),
             (Feature::Backoff, true),
         ];
@@ -54,7 +55,7 @@ impl Setup {
         let actors = ChainActors::new(timeouts, copies, retained, mechanisms);
         let actors =
             if self.has_only_operations() { actors } else { actors.executing(machine::INTACT) };
-        let actors = if self.decoded().is_upgraded { actors } else { actors.at_level(READS_AHEAD) };
+        let actors = shaped(actors, if is_upgraded(self) { 1 } else { READS_AHEAD });
         let off = Feature::OF_CHAIN.iter().copied();
         let off = off.filter(|feature| self.switches_off(*feature) && Some(*feature) != spared);
         off.fold(actors, ChainActors::without)

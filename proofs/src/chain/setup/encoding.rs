@@ -38,8 +38,6 @@ pub(in crate::chain) struct Decoded<'a> {
     pub like_a_node: bool,
     /// Whether every production feature is enabled, including those with no field in `Setup`.
     pub all_features: bool,
-    /// Whether the tail learns at any time of the feature level from which it reads ahead.
-    pub is_upgraded: bool,
 }
 
 impl Setup {
@@ -76,7 +74,6 @@ impl Setup {
             all_disks_slow: is_walk || self.slow_council && !coordinators_crash_alone,
             like_a_node,
             all_features: is_walk || like_a_node && self.complaints && self.deadlines,
-            is_upgraded: self.hears_late && self.taught,
         }
     }
 
