@@ -156,6 +156,8 @@ fn command(words: &[&str]) -> Result<(), Box<dyn Error>> {
         ["check"] => check()?,
         ["explore", rest @ ..] => {
             let port = port(rest)?;
+            let is_taken = |error| format!("port {port}: {error}. Give another port");
+            std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(is_taken)?;
             println!("stateright's Explorer is at http://127.0.0.1:{port}");
             model().checker().serve((Ipv4Addr::LOCALHOST, port));
         }

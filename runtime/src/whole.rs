@@ -5,6 +5,9 @@
 //! refers to a complete save. The next commit overwrites the old file, so a save that needs no more
 //! blocks succeeds on a full disk. This suits storages of kilobytes.
 //!
+//! Only one process may save to a file: the first that opens it locks a third file, with the suffix
+//! `.lock`. Other processes can load the value, but their actors stop with an error.
+//!
 //! The file does not record the value's type. If the type changes, the file is reported as damaged
 //! or decodes to a wrong value. So if the storage type may evolve, make it an enum, and append a
 //! variant for each version.
@@ -25,7 +28,8 @@ use std::marker::PhantomData;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::fs::{CWD, FlockOperation, RenameFlags, fcntl_lock, renameat_with};
+use rustix::io::Errno;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -44,13 +48,21 @@ pub struct WholeDisk<T> {
     buffer: Vec<u8>,
     /// Whether a rename may have happened since the directory was last synced.
     is_renamed: bool,
+    /// The lock file, while no other process has locked it. A process does not exclude itself.
+    _lock: Option<File>,
+    /// Whether another process had the lock when the store was opened.
+    is_taken: bool,
     value: PhantomData<fn() -> T>,
 }
 
 impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
     /// Creates the store of an actor that has never run. Fails if the file already exists.
     pub fn init(path: impl Into<PathBuf>) -> Result<Self, DiskError> {
-        let mut disk = Self::at(path.into());
+        Self::init_unlocked(path.into()).map(Self::locked)
+    }
+
+    pub(crate) fn init_unlocked(path: PathBuf) -> Result<Self, DiskError> {
+        let mut disk = Self::at(path);
         if fs::symlink_metadata(&disk.path).is_ok() {
             return Err(DiskError::Exists { path: disk.path });
         }
@@ -63,7 +75,11 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
     /// The store's contents are durable when this returns, even if the previous process was killed
     /// in the middle of a commit.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self, DiskError> {
-        let disk = Self::at(path.into());
+        Self::open_unlocked(path.into()).map(Self::locked)
+    }
+
+    pub(crate) fn open_unlocked(path: PathBuf) -> Result<Self, DiskError> {
+        let disk = Self::at(path);
         disk.read()?;
         // Only the directory needs a sync: the file was synced before its rename.
         disk.sync_name()?;
@@ -76,7 +92,40 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
     }
 
     fn at(path: PathBuf) -> Self {
-        Self { path, buffer: Vec::new(), is_renamed: false, value: PhantomData }
+        Self {
+            path,
+            buffer: Vec::new(),
+            is_renamed: false,
+            _lock: None,
+            is_taken: false,
+            value: PhantomData,
+        }
+    }
+
+    /// Takes the lock. Where none can be had, as in a read-only directory, the store goes without.
+    fn locked(self) -> Self {
+        let mut options = OpenOptions::new();
+        let options = options.write(true).create(true).truncate(false);
+        let Ok(file) = options.open(self.beside(".lock")) else { return self };
+        match fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
+            Err(Errno::AGAIN | Errno::ACCESS) => Self { is_taken: true, ..self },
+            _ => Self { _lock: Some(file), ..self },
+        }
+    }
+
+    fn check_is_alone(&self) -> Result<(), DiskError> {
+        let what = "another process has it open, and only one may. Stop that process first";
+        match self.is_taken {
+            true => Err(DiskError::Foreign { path: self.path.clone(), what: what.into() }),
+            false => Ok(()),
+        }
+    }
+
+    /// Returns the store's path with a suffix.
+    fn beside(&self, suffix: &str) -> PathBuf {
+        let mut path = self.path.clone().into_os_string();
+        path.push(suffix);
+        path.into()
     }
 
     fn read(&self) -> Result<Option<T>, DiskError> {
@@ -149,9 +198,7 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
         let checksum = crc32fast::hash(&self.buffer[16..]);
         self.buffer[12..16].copy_from_slice(&checksum.to_le_bytes());
 
-        let mut beside = path.clone().into_os_string();
-        beside.push(".new");
-        let beside = PathBuf::from(beside);
+        let beside = self.beside(".new");
         if self.is_renamed {
             // Make the previous rename durable first. Otherwise a power cut could undo it, and the
             // store's path would refer to the file that is about to be overwritten.
@@ -206,7 +253,12 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Disk for WholeDisk<T> {
     }
 
     fn commit(&mut self, save: T) -> Result<(), DiskError> {
+        self.check_is_alone()?;
         self.write(&Some(save))
+    }
+
+    fn tend(&mut self) -> Result<(), DiskError> {
+        self.check_is_alone()
     }
 }
 

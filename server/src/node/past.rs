@@ -2,7 +2,7 @@
 
 use chainring_model::witness::{Mark, Start};
 use chainring_runtime::disk::{Disk, DiskError};
-use chainring_runtime::whole::WholeDisk;
+use chainring_runtime::internal::unlocked_disk;
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ pub(super) struct Positions {
 pub(super) fn verify(dir: &Path) -> Result<(), DiskError> {
     let path = dir.join(FILE);
     if path.exists() {
-        WholeDisk::<Positions>::open(path)?.load()?;
+        unlocked_disk::<Positions>(path)?.load()?;
     }
     Ok(())
 }

@@ -19,6 +19,7 @@ use chainring_model::witness::{Mark, Memory, Msg, Past, Timeouts, Verdict, Witne
 use chainring_runtime::codec;
 use chainring_runtime::disk::{Disk, DiskError};
 use chainring_runtime::driver::{Driver, DriverError, Handle, Inbox, Observer, Step};
+use chainring_runtime::internal::unlocked_disk;
 use chainring_runtime::journal::Length;
 use chainring_runtime::transport::{Post, Receiver, TransportError};
 use chainring_runtime::whole::WholeDisk;
@@ -157,8 +158,7 @@ impl Prepared {
     ) -> Result<Self, NodeError> {
         let failed = |source| DriverError::Load { id: usize::from(node.witness()), source };
         let path = node.directory(base).join(FILE);
-        let file = if path.exists() { WholeDisk::open(path) } else { WholeDisk::init(path) };
-        let file = file.map_err(failed)?;
+        let file = unlocked_disk(path).map_err(failed)?;
         let others = cluster.nodes.iter().filter(|other| other.id != node.id);
         let gate = Arc::new(PeerFilter::new(others.clone().map(|it| cluster.actors_of(it))));
         let witness = Witness::new(others.map(NodeConfig::witness), Timeouts::default());
