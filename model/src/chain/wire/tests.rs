@@ -1,6 +1,8 @@
 use super::*;
-use crate::chain::msg::{Durable, Fetch, Unsure, Update};
-use crate::chain::replica::tests::{TERM, entry};
+use crate::chain::msg::{Durable, Fetch, ScanFor, Unsure, Update};
+use crate::chain::replica::tests::{TERM, entry, view};
+use crate::coordinator::{Msg, msg::Install};
+use crate::kv::MAX_KEY_BYTES;
 
 #[test]
 fn each_message_is_printed_by_its_own_name() {
@@ -21,5 +23,18 @@ fn each_message_is_printed_by_its_own_name() {
         (Message::Leave, "Leave"),
     ] {
         assert!(format!("{msg:?}").starts_with(start), "{msg:?}");
+    }
+}
+
+#[test]
+fn a_forwarded_scan_and_an_announced_view_have_bounds() {
+    for (length, fits) in [(MAX_KEY_BYTES, true), (MAX_KEY_BYTES + 1, false)] {
+        let after = Some(vec![0; length].into());
+        let scan = ScanFor { client: 9.into(), ticket: 1, after, limit: 1 };
+        assert_eq!(Message::ScanFor(scan).is_within_bound(), fits);
+    }
+    for (chain, fits) in [(&[0][..], true), (&[], false)] {
+        let install = Msg::Install(Install { view: view(5, chain, None) });
+        assert_eq!(Message::Views(install).is_within_bound(), fits);
     }
 }

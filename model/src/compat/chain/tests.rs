@@ -4,10 +4,12 @@ use crate::chain::replica::tests::{self as real, GATEWAY, Ours, TERM, entry, op_
 use crate::chain::{Cursor, Report, Timeouts};
 use crate::coordinator;
 use crate::kv::Outcome;
-use crate::machine::Rows;
+use crate::machine::{Order, Rows};
+use crate::mechanism::{Mechanism, Without};
 use crate::session::Sessions;
 use crate::tests::Solo;
 use stateright::actor::Actor as _;
+use std::ops::Bound::Unbounded;
 
 fn released(lone: real::Tested) -> Solo<ChainActor<Ours>> {
     Solo::start(lone.actor.into(), lone.id.into(), lone.disk.unwrap())
@@ -64,6 +66,14 @@ fn the_released_replica_commits_a_write_once_it_is_synced() {
     let state = knows(&head);
     assert_eq!(state.value(&"x".into()), Some("a".into()));
     assert_eq!((state.get(&"x".into()), Rows::keys(state)), (Some((1, "a".into())), 1));
+    let table = crate::kv::Key::from("x").table();
+    let mut found = Vec::new();
+    state.get_with(table, b"x", &mut |_, value| found.push(value.to_vec()));
+    state.scan_with((table, Unbounded, Unbounded), Order::Ascending, &mut |key, _, _| {
+        found.push(key.to_vec());
+        true
+    });
+    assert_eq!(found, [b"a", b"x"]);
     assert!(state.is_whole() && is_readable(head.id, state) && !is_readable(1.into(), state));
     let (rescued, _) = real::replica().rescue(head.id, state.store.clone()).unwrap();
     assert_eq!(Vec::from_iter(rescued.into_pairs()), [("x".into(), "a".into())]);
@@ -117,4 +127,13 @@ fn the_released_gateway_shows_its_sessions() {
     );
     let ChainState::Gateway(state) = &gateway.state else { panic!("it has a store") };
     assert_eq!((state.incarnation(), state.newest(0)), (1, Some((1, true))));
+    let join = gateway.actor.meaning(belong(true), 1.into(), gateway.id);
+    assert!(matches!(join, Message::Views(_)), "only a replica takes it for an order");
+}
+
+#[test]
+fn a_released_mutant_lacks_its_mechanism() {
+    let replica =
+        Replica::<Ours, _>::with(Timeouts::default(), Without(Some(Mechanism::StartSynced)));
+    assert!(!ChainActor::Replica(replica).starts_durably());
 }

@@ -48,3 +48,15 @@ fn a_learner_gets_no_page_that_is_older_than_it() {
     let mut mutant = ChainShaping::new(Some(Rule::FreshPages));
     assert!(mutant.hold(&learner("b"), rows("b", 6), &LINKS, ms(0)).is_some());
 }
+
+#[test]
+fn a_full_page_leaves_no_room_for_the_next() {
+    let mut this = ChainShaping::default();
+    let msg = &Msg::Rows(Rows { rows: real::row(1 << 20), ..page("a", 0) });
+    Shaping::<State, _, _>::on_send(
+        &mut this,
+        Envelope { src: 2.into(), dst: 3.into(), msg },
+        ms(0),
+    );
+    assert_eq!(Shaping::<State, _, _>::due(&this), None);
+}

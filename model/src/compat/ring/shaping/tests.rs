@@ -99,3 +99,20 @@ fn turns_pages_and_timers_are_those_of_a_node() {
     let busy = Packet::Extension(Extension::Busy);
     assert_eq!(this.gets(&state, 0, busy.clone()), Some(busy));
 }
+
+#[test]
+fn a_write_that_waits_for_its_turn_leaves_its_group() {
+    let mut this = RingShaping::default();
+    let state: State = fixtures::writing(7, view()).0.state.into();
+    let ballot = Ballot { gateway: 3.into(), ..fixtures::ballot(9) };
+    this.gets(&state, 3, packet(Message::Prepare(Prepare { ballot, ..fixtures::prepare(2, 9) })));
+    let write = |(lane, key): (usize, &str)| Invoke {
+        id: fixtures::id(lane),
+        key: key.into(),
+        op: Op::Delete,
+    };
+    let [contended, other] = [(2, "z"), (3, "w")].map(write);
+    let group = packet(Message::InvokeKeys(vec![contended.clone(), other.clone()]));
+    assert_eq!(this.gets(&state, 5, group), Some(packet(Message::InvokeKeys(vec![other]))));
+    assert_eq!(this.next(2000), Some((5, packet(Message::Invoke(contended)))));
+}

@@ -1,7 +1,8 @@
 use super::*;
+use crate::internal::lacking_in_reads;
 use crate::kv::{Op, Outcome};
 use crate::ring::gateway::groups::tests::{CLIENT, Lone, ballot, gateway, id, view};
-use crate::ring::group::{KeyVote, MAX_KEYS};
+use crate::ring::group::{KeyVote, MAX_KEYS, Rule};
 use crate::ring::{ActorState, Ring, View};
 
 const GROUP: usize = 7;
@@ -55,6 +56,7 @@ fn is_idle(gateway: &Lone) -> bool {
 fn a_majority_decides_a_group_and_the_client_learns_who_was_not_needed() {
     let mut gateway = started(0, view());
     assert_eq!(asked(&mut gateway, invoke(&[])), [0, 1, 2]);
+    assert!(gateway.timer(&TIMER).is_some_and(|it| it.start > SPARE_DELAY));
     assert!(gateway.ignores(CLIENT, Message::InvokeReads(invoke(&[]))), "its id is used");
     assert_eq!(gateway.hears(0, votes([1, 1])), []);
     assert!(gateway.ignores(0, votes([1, 1])) && gateway.ignores(9, votes([1, 1])));
@@ -166,4 +168,12 @@ fn spare_replicas_are_asked_at_once_when_the_others_have_answered_in_vain() {
     assert_eq!(gateway.hears(0, Message::Votes(copies)), []);
     assert!(matches!(gateway.hears(1, votes([1, 1]))[..], [(2, Message::ReadKeys(_))]));
     assert_eq!(gateway.hears(2, votes([1, 1])), answer(&[0, 1], &[], Some(&[])));
+}
+
+#[test]
+fn a_mutant_trusts_one_replica() {
+    let mut gateway = started(0, view());
+    gateway.actor = lacking_in_reads(gateway.actor, Some(Rule::Majority));
+    asked(&mut gateway, invoke(&[]));
+    assert_eq!(gateway.hears(0, votes([1, 1])), answer(&[0, 1], &[], Some(&[1, 2])));
 }
