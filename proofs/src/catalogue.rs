@@ -338,6 +338,12 @@ pub fn unknown(name: &str) -> String {
             "`{name}` is a mutant, not a model: `chainring check --mutant \"{name}\"` shows how it fails"
         );
     }
+    if name.starts_with("quick") {
+        return format!(
+            "there is no model `{name}`. `chainring check` takes the sets `quick-chain` and \
+             `quick-ring`, and lists their models with --list"
+        );
+    }
     let all = all();
     let families = all.iter().filter_map(|entry| Some(entry.name.split_once('-')?.0));
     // A set removes duplicates: a family of models may have the same name as one of its models.

@@ -240,7 +240,8 @@ fn check_selection(
         return Ok(mutants::check_one(mutant, named, screen, args));
     }
     if let Some(entry) = custom.filter(|_| !args.json) {
-        say!("{}", list::wrapped(&(entry.configuration() + &list::features(&entry)), ""));
+        let system = entry.configuration() + &list::features(&entry);
+        say!("{}", list::wrapped(&format!("Searching your system: {system}"), ""));
         custom::caveat(&entry).inspect(|caveat| say!("{}", list::wrapped(caveat, "")));
     } else if !args.json {
         say!("{}", list::wrapped(&search::introduction(&entries, &components), ""));

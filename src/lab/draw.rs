@@ -10,6 +10,7 @@ use crate::lab::plain::Plain;
 use crate::lab::simulate::simulation;
 use crate::lab::table::count;
 use crate::lab::variant;
+use crate::lab::waiting;
 use chainring_proofs::picture::{Picture, WIDTH};
 use clap::Args;
 use std::path::{Path, PathBuf};
@@ -100,7 +101,7 @@ pub fn draw(args: &DrawArgs) -> Result<ExitCode, String> {
             let what = "give the --path that `check --walk` has printed";
             return Err(format!("the system of a walk is too large to search: {what}"));
         }
-        None => variant.search(args.shows.as_deref(), None)?,
+        None => waiting::during("searching", || variant.search(args.shows.as_deref(), None))?,
     };
     write(&picture, &args.out)?;
     Ok(ExitCode::SUCCESS)

@@ -167,7 +167,7 @@ fn progress_line(progress: &Progress) {
 }
 
 fn progress_log(progress: &Progress) {
-    if progress.elapsed.as_secs().is_multiple_of(10) {
+    if crate::lab::waiting::is_due(progress.elapsed) {
         show!("{}\n", spell(progress));
     }
 }

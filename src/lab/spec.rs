@@ -49,6 +49,9 @@ pub fn check(models: &[String], list: bool, verbose: bool, json: bool) -> Result
     if !list {
         long_search::warn();
     }
+    if !list && !json {
+        say!("Searching every state of a small system of each of these specifications.");
+    }
     for specification in specifications {
         let (name, system) =
             (format!("spec-{}", specification.name()), specification.configuration());

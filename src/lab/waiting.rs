@@ -4,8 +4,13 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
 /// The time before the first line of progress, and between the later ones.
-pub const FIRST: Duration = Duration::from_secs(2);
-pub const LATER: Duration = Duration::from_secs(10);
+const FIRST: Duration = Duration::from_secs(2);
+const LATER: Duration = Duration::from_secs(10);
+
+/// Returns whether a line of progress is due, where a caller asks once a second.
+pub fn is_due(elapsed: Duration) -> bool {
+    elapsed.as_secs() == FIRST.as_secs() || elapsed.as_secs().is_multiple_of(LATER.as_secs())
+}
 
 /// Does `work`, and meanwhile says on the standard error for how long it has been `doing` that.
 pub fn during<T>(doing: &str, work: impl FnOnce() -> T) -> T {

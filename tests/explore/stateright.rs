@@ -66,7 +66,7 @@ fn a_click_takes_a_step_and_both_explorers_link_to_the_same_state() {
     assert!(browser.sees("WriteBatch: SET x b") && browser.sees("One step back"));
     browser.click("r0 > r1: Update");
     browser.click("This state in stateright's Explorer");
-    shows(&mut browser, ".is-selected-state", "r0 > r1: Update");
+    shows(&mut browser, ".is-selected-state", "r0 > r1: Update 1: x = b");
     assert_eq!(browser.close(), Vec::<String>::new());
 }
 

@@ -61,6 +61,18 @@ where
         })
     }
 
+    /// Formats a delivery with the label that a picture gives its message, if that has one.
+    pub(super) fn label_in(
+        &self,
+        state: &CheckedState<A, H>,
+        action: &ActionIn<A>,
+    ) -> Option<String> {
+        let ActorModelAction::Deliver { src, dst, msg } = action.step()? else { return None };
+        let receiver = state.system.actor_states.get(usize::from(*dst))?;
+        let label = A::label_on(msg, A::route(*src, *dst, receiver))?;
+        Some(schedule::show_with(action, &self.names(), &|_, _, _| label.clone()))
+    }
+
     /// Returns the initial states, each with its start-up events.
     pub(crate) fn beginnings(&self) -> Vec<Beginning<A, H>> {
         let doomed = self.doomed().into_iter();

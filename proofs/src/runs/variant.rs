@@ -114,7 +114,12 @@ impl Variant {
             None => {
                 let options =
                     Options { search: Search::Breadth, until, most, ..Options::default() };
-                (entry.run_lacking(self.lack(), &options), until, entry.reductions())
+                let first = entry.run_lacking(self.lack(), &options);
+                let harm = mutant.as_ref().filter(|_| until.is_none()).map(AnyMutant::violates);
+                match harm.and_then(|harm| self.until_harm(&first, harm, &options)) {
+                    Some(report) => (report, harm, entry.reductions()),
+                    None => (first, until, entry.reductions()),
+                }
             }
         };
         let found = report.properties.iter().filter(|verdict| match until {
@@ -171,7 +176,7 @@ impl Variant {
         let mutant = self.mutant.as_ref()?;
         let options = Options { progress, ..Options::default() };
         let report = self.entry.run_lacking(self.lack(), &options);
-        let report = self.until_harm(&report, mutant.violates()).unwrap_or(report);
+        let report = self.until_harm(&report, mutant.violates(), &options).unwrap_or(report);
         let falls = |verdict: &&Verdict| verdict.finding == Finding::Falls;
         let own = report.verdict(mutant.violates()).filter(falls);
         let violated = own.or_else(|| report.properties.iter().find(falls));
@@ -190,7 +195,12 @@ impl Variant {
 
     /// Searches on for a violation of a mutant's own property, if `first` has stopped at an earlier
     /// symptom. A broken protocol may have endless states, so this search is bounded.
-    fn until_harm(&self, first: &Report, property: &'static str) -> Option<Report> {
+    fn until_harm(
+        &self,
+        first: &Report,
+        property: &'static str,
+        options: &Options,
+    ) -> Option<Report> {
         const MAX_STATES: usize = 500_000;
         let is_open = first.verdict(property)?.finding == Finding::NotJudged;
         let has_symptom = first.properties.iter().any(|it| it.finding == Finding::Falls);
@@ -198,7 +208,7 @@ impl Variant {
             return None;
         }
         let (search, until) = (Search::Breadth, Some(property));
-        let options = Options { search, until, threads: 1, ..Options::default() };
+        let options = Options { search, until, threads: 1, ..options.clone() };
         let model = self.entry.erased(self.lack(), self.entry.reductions());
         let (name, configuration) = (first.name.clone(), first.configuration.clone());
         let found = breadth_first_within(model, &options, MAX_STATES);

@@ -32,7 +32,7 @@ pub fn summary(reports: &[Report]) -> String {
         return wrapped(&all.join(" "), "");
     };
     let first = if promises.is_empty() { String::new() } else { promises.join(", ") + ", and " };
-    wrapped(&format!("What holds: {first}{last}. -v explains every property."), "")
+    wrapped(&format!("What holds: {first}{last}. -v explains each safety property."), "")
 }
 
 /// Says that "no write is lost" has an exception, if one of these models re-bootstraps its chain.

@@ -31,7 +31,8 @@ pub fn say_what_is_left_out(models: &[String]) {
         larger.dedup();
         let text = format!(
             "`{set}` catches {} of its protocol's {}. The others need these larger models: {}. \
-             `{} check --mutants --list` says which needs which.",
+             `{} check --mutants` tries all mutants, with a scripted run where a model is too \
+             large to search.",
             caught.len(),
             count(caught.len() + left.len(), "mutant"),
             larger.join(", "),

@@ -2,11 +2,10 @@
 
 use super::limits::Limits;
 use super::lines::{self, Colours, Numbered};
-use crate::lab::waiting::{FIRST, LATER};
+use crate::lab::waiting::is_due;
 use chainring_proofs::checker::run::Watcher;
 use chainring_proofs::record::Record;
 use std::io::IsTerminal;
-use std::time::Duration;
 
 /// Where progress is shown: on a line of its own at a terminal, or else now and then.
 #[derive(Clone, Copy)]
@@ -66,9 +65,4 @@ impl Screen {
             show!("\r\x1b[K");
         }
     }
-}
-
-/// Returns whether a progress line is due, for output that is not a terminal.
-fn is_due(elapsed: Duration) -> bool {
-    elapsed.as_secs() == FIRST.as_secs() || elapsed.as_secs().is_multiple_of(LATER.as_secs())
 }

@@ -132,7 +132,8 @@ fn print(entry: Option<&Entry>, report: &Report, verbose: bool, width: usize, co
         say!("\n{}", meaning::of_properties(report));
     } else {
         let mut failures = report.clone();
-        failures.properties.retain(|it| matches!(it.finding, Finding::Falls | Finding::Never));
+        // A violated property is printed below, with its run.
+        failures.properties.retain(|it| it.finding == Finding::Never);
         say!("{}", failures.to_string().trim_end());
     }
     for verdict in report.properties.iter().filter(|verdict| !verdict.stands) {

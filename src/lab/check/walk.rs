@@ -6,7 +6,7 @@ use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::lab::long_search;
 use crate::lab::variant::{self, say_how_to_open};
-use crate::lab::waiting::FIRST;
+use crate::lab::waiting::is_due;
 use chainring::status::me;
 use chainring_proofs::catalogue::{self, custom};
 use chainring_proofs::checker::run::grouped;
@@ -93,10 +93,7 @@ pub fn walk(all @ CheckArgs { walk: args, json, .. }: &CheckArgs) -> Result<Exit
     let is_terminal = std::io::stderr().is_terminal() && !json;
     let report = walk.run(&|report| match is_terminal {
         true => show!("\r\x1b[K{}", figures(report)),
-        false
-            if report.seconds as u64 == FIRST.as_secs()
-                || (report.seconds as u64).is_multiple_of(60) =>
-        {
+        false if is_due(Duration::from_secs_f64(report.seconds)) => {
             show!("{}\n", figures(report))
         }
         false => {}

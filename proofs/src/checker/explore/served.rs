@@ -98,6 +98,15 @@ impl Chainring {
     }
 }
 
+/// Shortens a line to the width of the page. Its box "Complete State?" shows all of each value.
+fn cut(line: &str) -> String {
+    const MAX_CHARS: usize = 72;
+    match line.char_indices().nth(MAX_CHARS) {
+        Some((end, _)) => format!("{}…", &line[..end]),
+        None => line.to_string(),
+    }
+}
+
 impl State {
     fn new(position: Arc<dyn Position>, before: Option<State>, place: usize) -> Self {
         State(Arc::new(Node { position, before, place, after: Mutex::default() }))
@@ -151,6 +160,7 @@ impl Model for Chainring {
     fn format_step(&self, last: &State, Action(_, place): Action) -> Option<String> {
         let position = &last.0.position;
         let changes = position.after(place)?.snapshot().changes(&position.snapshot());
+        let changes = Vec::from_iter(changes.lines().map(cut)).join("\n");
         let step = position.action(place);
         Some(format!("What this step has changed:\n{changes}\n\nThe step in full:\n{step}"))
     }
@@ -203,6 +213,6 @@ impl Debug for State {
 
 impl Debug for Action {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(&super::short_step(&self.0.0.position.action(self.1)))
+        f.write_str(&self.0.0.position.label(self.1))
     }
 }

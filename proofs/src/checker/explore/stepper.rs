@@ -45,6 +45,9 @@ pub(crate) trait Position: Any + Send + Sync {
     /// Formats the action with index `place` as a line of a schedule (a scripted run).
     fn action(&self, place: usize) -> String;
 
+    /// Describes the action with index `place` in one short line.
+    fn label(&self, place: usize) -> String;
+
     /// Returns the state after an action, if the action changes anything.
     fn after(&self, place: usize) -> Option<Arc<dyn Position>>;
 
@@ -189,6 +192,11 @@ where
 
     fn action(&self, place: usize) -> String {
         self.model.format_in(&self.state, &self.possible()[place])
+    }
+
+    fn label(&self, place: usize) -> String {
+        let label = self.model.label_in(&self.state, &self.possible()[place]);
+        label.unwrap_or_else(|| super::short_step(&self.action(place)))
     }
 
     fn after(&self, place: usize) -> Option<Arc<dyn Position>> {
