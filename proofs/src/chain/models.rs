@@ -6,7 +6,7 @@ mod disks;
 mod shipped;
 mod unreduced;
 
-pub(super) use shipped::{is_upgraded, shows_failover};
+pub(super) use shipped::shows_failover;
 
 use super::reached::Reached;
 use super::setup::{Client, Fault, Mortal, Setup, Since, Stored};
@@ -1117,7 +1117,7 @@ fn grows() -> Vec<Named> {
         entry(
             "grow-ahead",
             "a tail reads pages ahead, from any moment and at any pace, while a key is deleted",
-            shipped::upgrade(),
+            Setup::upgrade(),
         ),
         entry(
             "grow-batch",

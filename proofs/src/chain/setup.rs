@@ -12,7 +12,6 @@ pub(super) use changes::Change;
 pub(super) use faults::Fault;
 
 use super::access::FIRST_EPOCH;
-use super::models::is_upgraded;
 use super::reached::Reached;
 use crate::checker::schedule::OUTSIDE;
 use chainring_model::chain::msg::{Durable, Update};
@@ -491,7 +490,7 @@ impl Setup {
         all.extend(self.late.then(|| self.late_update()).into_iter().flatten());
         all.extend(self.finding());
         all.extend(self.leave_requests());
-        all.extend(is_upgraded(self).then(|| self.new_level()));
+        all.extend(self.is_upgraded().then(|| self.new_level()));
         all
     }
 

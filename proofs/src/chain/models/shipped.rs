@@ -2,7 +2,7 @@
 //! many states for an exhaustive search, so only random walks cover that combination.
 
 use crate::chain::Reached::*;
-use crate::chain::{Client, CrashTargets, Setup, Stored};
+use crate::chain::{Client, CrashTargets, Setup};
 use crate::checker::entry::Entry;
 use chainring_model::kv::Op;
 
@@ -49,17 +49,6 @@ fn new_head() -> Setup {
         .suspects([0])
         .crashes(1, CrashTargets::Replica(0))
         .reached([ReadFound, HeadLost, RemovedUnaware, RecoveredAndServed])
-}
-
-pub(super) fn upgrade() -> Setup {
-    let setup = Setup::new(1, [Client::new([Op::Delete]).on(0, "y")]).stored(Stored::Values);
-    Setup { hears_late: true, ..setup.teaching(1).reached([HandedOver, LearnerLags, Buried]) }
-}
-
-/// Returns whether this is the model whose tail learns at any time of the feature level from which
-/// it reads ahead. The released `Setup` has no field for that.
-pub(in crate::chain) fn is_upgraded(setup: &Setup) -> bool {
-    upgrade().in_batches() == *setup
 }
 
 /// Returns whether this is one of the two models that must reach a failover. The released `Setup`

@@ -3,7 +3,6 @@
 
 use super::Setup;
 use crate::chain::access::{ProofActor, ProofStore};
-use crate::chain::models::is_upgraded;
 use crate::machine;
 use chainring_model::Without;
 use chainring_model::chain::{Gateway, Nested, Script, Timeouts, retained_bytes};
@@ -28,7 +27,7 @@ impl Setup {
             (Feature::Complaints, !self.complaints || self.decoded().like_a_node),
             (Feature::LeaseWhenAlone, !self.anew && !self.decoded().like_a_node),
             (Feature::Probes, !self.decoded().like_a_node || self.joiners > 0),
-            (Feature::ReadAhead, !is_upgraded(self)),
+            (Feature::ReadAhead, !self.is_upgraded()),
             (Feature::RejoinDelay, true),
             (Feature::Backoff, true),
         ];
@@ -55,7 +54,7 @@ impl Setup {
         let actors = ChainActors::new(timeouts, copies, retained, mechanisms);
         let actors =
             if self.has_only_operations() { actors } else { actors.executing(machine::INTACT) };
-        let actors = shaped(actors, if is_upgraded(self) { 1 } else { READS_AHEAD });
+        let actors = shaped(actors, if self.is_upgraded() { 1 } else { READS_AHEAD });
         let off = Feature::OF_CHAIN.iter().copied();
         let off = off.filter(|feature| self.switches_off(*feature) && Some(*feature) != spared);
         off.fold(actors, ChainActors::without)

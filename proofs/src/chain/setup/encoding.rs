@@ -3,7 +3,8 @@
 //! Adding a field to `Setup` would break its public API. The builders here write the sentinel
 //! values, and only [`Setup::decoded`] reads them.
 
-use super::{CrashTargets, Fault, Setup, Stored};
+use super::{Client, CrashTargets, Fault, Reached, Setup, Stored};
+use chainring_model::kv::Op;
 
 /// The sentinel value of `Setup::crashes` that selects a random walk with unlimited crashes.
 const UNBOUNDED: u8 = u8::MAX;
@@ -109,6 +110,18 @@ impl Setup {
     /// member could be removed.
     pub(in crate::chain) fn like_a_node(self) -> Self {
         self.copies(2).retaining(8)
+    }
+
+    /// Returns the system whose tail learns at any time of the feature level from which it reads
+    /// ahead. No field says so, and no other system has this upgrade.
+    pub(in crate::chain) fn upgrade() -> Self {
+        use Reached::{Buried, HandedOver, LearnerLags};
+        let setup = Setup::new(1, [Client::new([Op::Delete]).on(0, "y")]).stored(Stored::Values);
+        Setup { hears_late: true, ..setup.teaching(1).reached([HandedOver, LearnerLags, Buried]) }
+    }
+
+    pub(super) fn is_upgraded(&self) -> bool {
+        *self == Setup::upgrade().in_batches()
     }
 }
 
