@@ -233,8 +233,9 @@ impl Policy {
         until
     }
 
-    /// Works like [`Self::postpone_chain_timer`] for a ring. Only its deadlines are postponed: a busy
-    /// node's failure detector keeps running, and resends already wait longer for large values.
+    /// Works like [`Self::postpone_chain_timer`] for a ring. Only its deadlines are postponed: a
+    /// busy node's failure detector keeps running, and resends already wait longer for large
+    /// values.
     pub fn postpone_in_ring(
         &self,
         heard: &Heard,

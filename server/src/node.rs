@@ -443,9 +443,8 @@ impl<P: Operate> Running<P> {
         admit(&members, || ()).await?; // a late reply may report that this node was removed
         let started = driver.start(Router::new(routes, large.post()))?;
         let event_loop = EventLoop::new(started, P::timer_may_take_long, receiver, &activity)?;
-        let (mut actors, notifier) = (JoinSet::new(), witness.notifier());
-        actors.spawn_boxed(async { Err(witness.run_background().await) });
-        actors.spawn_boxed(until_removed(Arc::clone(&members)));
+        let notifier = witness.notifier();
+        let mut actors = start_guards(witness, Arc::clone(&members));
         let access =
             follow_files(options.follow, base, &members, &server_options, &transport, &mut beside);
         let context = Arc::new(Context {
@@ -565,6 +564,17 @@ async fn admit(members: &Membership, receive: impl FnMut()) -> Result<(), NodeEr
         Some(witness) => Err(NodeError::OtherStores { node: members.own.id, witness }),
         None => Ok(()),
     }
+}
+
+/// Starts the tasks that stop a node whose disk was rolled back, or that was removed.
+fn start_guards(
+    witness: witness::Running,
+    members: Arc<Membership>,
+) -> JoinSet<Result<(), NodeError>> {
+    let mut guards = JoinSet::new();
+    guards.spawn_boxed(async { Err(witness.run_background().await) });
+    guards.spawn_boxed(until_removed(members));
+    guards
 }
 
 /// Waits until this node is removed from the cluster, and returns the error that stops it.

@@ -16,8 +16,8 @@
 //! - **Copies.** While its view has fewer members than `min-copies`, a gateway holds writes back,
 //!   because the head would not accept them. A write that is still unsent at its deadline has not
 //!   happened, and is reported as *unavailable*.
-//! - **Clients** learn the incarnation from [`Message::Opened`], and put it in their operations' ids. A
-//!   duplicate [`Message::Invoke`], or one of an earlier incarnation, is ignored.
+//! - **Clients** learn the incarnation from [`Message::Opened`], and put it in their operations'
+//!   ids. A duplicate [`Message::Invoke`], or one of an earlier incarnation, is ignored.
 
 mod mutants;
 

@@ -1,4 +1,4 @@
-//! Small rings whose clients write or read in groups, and whose nodes keep their promises in memory.
+//! Small rings whose clients write or read in groups, and whose nodes keep promises in memory.
 
 use super::System;
 use crate::claim::Claim;

@@ -1,4 +1,5 @@
-//! Requests that no node sends any more: listings by [`Scan`](Message::Scan), and writes of one key.
+//! Requests that no node sends any more: listings by [`Scan`](Message::Scan), and writes of one
+//! key.
 //!
 //! Nodes send batches. Programs that embed the actors and many models still send these, and the
 //! log of an earlier release may hold such writes.

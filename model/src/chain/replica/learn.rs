@@ -18,9 +18,9 @@
 //!   than a row that has already arrived: the row with the higher index wins. A deletion leaves a
 //!   *tombstone* until the next page arrives: the tail may have read that page before the delete.
 //!   The learner asks for all later pages afterwards.
-//! - **It refuses a stale page**, which the tail read before the learner's commit index. A page that
-//!   was read ahead may be older than a tombstone that is gone, and would bring the key back. For
-//!   any other page, the changes of all later entries are still to come.
+//! - **It refuses a stale page**, which the tail read before the learner's commit index. A page
+//!   that was read ahead may be older than a tombstone that is gone, and would bring the key back.
+//!   For any other page, the changes of all later entries are still to come.
 //! - **It accepts no changes while it has uncommitted entries.** After a crash, entries that it had
 //!   committed as the last replica may be uncommitted again. Changes include the effects of later
 //!   entries, so a logged entry would be applied twice. Instead, the learner asks the head which

@@ -7,11 +7,11 @@
 //!
 //! 1. A view names the *learner*, and `since`, the epoch in which the transfer began. From then on
 //!    the tail **retains** what it commits: the entries stay in its log.
-//! 2. The learner drives the transfer. It fetches the tail's rows, page by page ([`Message::Fetch`],
-//!    [`Message::Rows`]), while they change. It also tells the tail how far it has caught up
-//!    ([`Message::Caught`]), and the tail answers with the rows that later entries have touched
-//!    ([`Message::Changes`]): rows as they are now, never operations. The tail retains no entry that
-//!    the learner has caught up with.
+//! 2. The learner drives the transfer. It fetches the tail's rows, page by page
+//!    ([`Message::Fetch`], [`Message::Rows`]), while they change. It also tells the tail how far it
+//!    has caught up ([`Message::Caught`]), and the tail answers with the rows that later entries
+//!    have touched ([`Message::Changes`]): rows as they are now, never operations. The tail retains
+//!    no entry that the learner has caught up with.
 //! 3. When the learner says that its scan is done, the tail **hands over**, durably: the learner is
 //!    its successor from now on. New entries go to the learner as updates, after the entries that
 //!    are still retained; the learner commits them, replies and acknowledges, and the tail commits
@@ -29,9 +29,9 @@
 //!
 //! **A returning member** needs only the entries after its commit index. So every member retains
 //! the keys and the operation id of each committed entry, up to a limit in bytes, even without a
-//! learner. A learner that was a member sends its index ([`Message::Resume`]). If the tail retains all
-//! later entries it confirms that ([`Message::Resumed`]), and steps 2 to 4 follow without a scan, at a
-//! cost proportional to what was missed. Otherwise the learner makes a full copy.
+//! learner. A learner that was a member sends its index ([`Message::Resume`]). If the tail retains
+//! all later entries it confirms that ([`Message::Resumed`]), and steps 2 to 4 follow without a
+//! scan, at a cost proportional to what was missed. Otherwise the learner makes a full copy.
 //!
 //! **A long link** would stay idle between a page and the next request. So the tail *reads ahead*:
 //! after each page it tells itself to send the next ([`Message::ReadAhead`]). Its node delays that
