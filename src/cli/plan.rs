@@ -113,15 +113,15 @@ fn describe(args: &PlanArgs, text: &str) -> String {
     for (place, name) in hosts.clone().enumerate() {
         let id = place + 1;
         said += &format!(
-            "# on {}, once: {me} init --config {CLUSTER_FILE} --id {id}; then: {me} node --config {CLUSTER_FILE} --id \
+            "# on {}, once: {me} init --config {CLUSTER_FILE} --id {id} --write; then: {me} node --config {CLUSTER_FILE} --id \
              {id}\n",
             name
         );
     }
     if let [(name, _), _, ..] = &nodes[..] {
         said += &format!(
-            "# `init` on {name} also creates {KEY_FILE}, the cluster's secret: copy it to the \
-             other machines, and nowhere else.\n"
+            "# `keygen`, or else `init` on {name}, creates {KEY_FILE}, the cluster's secret: copy it \
+             to the other machines, and nowhere else.\n"
         );
     }
     for (number, part) in text.split("[[node]]").enumerate() {

@@ -15,8 +15,9 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// The first words that a command may have. Others could touch the machine that runs the tests.
-const PROGRAMS: [&str; 10] = [
+const PROGRAMS: [&str; 11] = [
     "chainring",
+    "chmod",
     "redis-cli",
     "redis-server",
     "openssl",

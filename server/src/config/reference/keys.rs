@@ -306,7 +306,7 @@ fn user(_: &Cluster) -> Table {
 fn node(cluster: &Cluster) -> Table {
     let node = &cluster.nodes[0];
     let about = "One table for each node, in the initial order of its chain. `plan`, `cluster` and `join` write them.\n\
-        Nodes [tell each other](operating/membership.md) of added, moved and forgotten nodes. Actor\n\
+        Nodes [tell each other](operating/membership.md) of new addresses, joins and removals. Actor\n\
         ids are unique in the cluster, and appear in traces.";
     let keys = vec![
         key("id", "integer", "required")
