@@ -17,7 +17,7 @@ use std::fmt::{self, Debug, Formatter};
 /// cannot collide with a real transfer, because none begins in epoch 0.
 pub const DIVERGED: Transfer = Transfer::Learning { since: 0, place: Cursor::After(None) };
 
-/// [`View::allowed`] of a chain that an operator has re-bootstrapped from older data.
+/// `View::allowed` of a chain that an operator has re-bootstrapped from older data.
 pub const REBOOTSTRAPPED: Option<u32> = Some(0);
 
 /// The sentinel [`Term::boot`] of an epoch's final term, which a tail enters to freeze its log

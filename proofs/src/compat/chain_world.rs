@@ -177,6 +177,7 @@ impl<T: SystemAccess> access::SystemAccess for T {
     }
 
     fn states(&self) -> impl Iterator<Item = &ActorState<ProofStore>> {
+        #[expect(clippy::redundant_closure, reason = "the closure shortens the static lifetime")]
         SystemAccess::states(self).map(|state| real_state(state))
     }
 

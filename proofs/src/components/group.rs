@@ -159,7 +159,7 @@ impl World {
     fn route(&mut self, sent: Vec<Sent<Message>>) {
         for (_, dst, msg) in sent {
             match msg {
-                Message::ReadKeys(request) => _ = self.requests.insert(dst, request),
+                Message::ReadKeys(request) => self.requests.insert(dst, request),
                 Message::ReturnReads(answer) => self.read(&answer),
                 _ => {}
             }
