@@ -45,7 +45,6 @@ fn of_chain(setup: &chain::Setup) -> Vec<Topic> {
         (Feature::Deadlines, "Deadline"),
         (Feature::Retention, "Resumed"),
         (Feature::Probes, "CommitQuery"),
-        (Feature::ReadAhead, "ReadAhead"),
         (Feature::Backoff, "Resend"),
     ];
     let mut topics = features(Feature::OF_CHAIN, &setup.switched_off(), &signs);
