@@ -1,7 +1,7 @@
 //! What of a file counts as its code: the verdicts of its mutations last while that is the same.
 //!
-//! Comments, tests, imports, declarations of modules and `pub(…)` do not count. Nor does code
-//! that only a mutant runs, unless a mutation is in it:
+//! Comments, tests, imports, declarations of modules, `pub(…)` and the rule's name in `keeps(…)` do
+//! not count. Nor does code that only a mutant runs, unless a mutation is in it:
 //!
 //! - the branch of an `if`, or the arm of a `match`, that needs a mechanism to be missing;
 //! - the call of a *hook*: a function of a `mutants.rs` that consists of such branches alone.
@@ -153,6 +153,13 @@ impl<'ast> Visit<'ast> for LeftOut<'_> {
         if !(is_no_code && self.add(statement, statement)) {
             visit::visit_stmt(self, statement);
         }
+    }
+
+    fn visit_expr(&mut self, expr: &'ast Expr) {
+        if let (Expr::MethodCall(call), Some(_)) = (expr, asked(expr)) {
+            self.add(&call.args, &call.args);
+        }
+        visit::visit_expr(self, expr);
     }
 
     fn visit_expr_if(&mut self, expr: &'ast syn::ExprIf) {

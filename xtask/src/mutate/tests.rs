@@ -163,6 +163,7 @@ fn what_only_mutants_run_does_not_change_the_code_of_a_file() {
         ("g();", "g(); if !self.keeps(Mechanism::A) { h(); }"),
         ("g();", "g(); mutants::hook(self, &mut state.x);"),
         ("g();", "g(); match &mut x { X if !self.keeps(Rule::A) => h(), _ => {} }"),
+        ("g(x && self.keeps(Rule::A));", "g(x && self.keeps(Rule::B));"),
         ("match x { _ => g() }", "match x { X if !self.keeps(Rule::A) => h(), _ => g() }"),
         ("if !self.keeps(Rule::A) { 1 } else { 2 }", "if !self.keeps(Rule::A) { 3 } else { 2 }"),
         ("if self.keeps(Rule::A) { 1 } else { 2 }", "if self.keeps(Rule::A) { 1 } else { 3 }"),
