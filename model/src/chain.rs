@@ -84,7 +84,6 @@ pub mod audit;
 mod bounds;
 #[doc(hidden)]
 pub mod encoding;
-#[expect(clippy::collapsible_match, reason = "a check of the sender stays inside its arm")]
 pub mod gateway;
 mod lease;
 mod message;

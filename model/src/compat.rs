@@ -4,7 +4,10 @@
 //! model uses them, which `tests/layers.rs` checks.
 
 mod adapter;
-mod busy;
+pub mod busy;
 pub mod chain;
+pub mod clocks;
+mod fatal;
 pub mod ring;
+pub mod rules;
 pub mod shaping;

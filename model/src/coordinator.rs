@@ -183,9 +183,10 @@ pub use view::View;
 #[doc(hidden)]
 pub use view::Zones;
 
-use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rules, impl_keeps};
+use crate::mechanism::{Intact, Mechanisms};
 use crate::nested::with_some;
 use crate::release::Release;
+use crate::rule::{Keeps, Rule, Rules, impl_keeps};
 use crate::store::Store;
 use bounds::is_believable;
 use serde::{Deserialize, Serialize};
@@ -207,15 +208,12 @@ pub struct Coordinator<V, S, M = Intact> {
     beside: Option<Id>,
     is_reconfigurable: bool,
     zones: Zones,
-    /// Whether a sole coordinator stops its grants to a member that it proposes to remove. Only a
-    /// mutant does not.
-    withholds_alone: bool,
     mechanisms: M,
     rules: Rules,
     types: PhantomData<(V, S)>,
 }
 
-impl_keeps!(Coordinator<V, S, M>, rules);
+impl_keeps!(Coordinator<V, S, M>);
 
 /// The state of a coordinator.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -317,7 +315,6 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             beside: None,
             is_reconfigurable: false,
             zones: Zones::new(),
-            withholds_alone: true,
             mechanisms,
             rules: Rules::default(),
             types: PhantomData,
@@ -363,7 +360,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             _ => (None, None),
         };
         let mut leases = BTreeMap::new();
-        if self.keeps(Mechanism::GrantsAssumed) {
+        if self.keeps(Rule::GrantsAssumed) {
             for member in decided.leased() {
                 leases.insert(*member, true);
                 out.set_timer(Timer::Expire(*member), self.grant());
@@ -373,7 +370,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             out.set_timer(Timer::Suspect(member), self.first_heartbeat(&decided, id));
         }
         // The zones may be new, and ask for another view.
-        if accepted.is_some() && self.keeps(Mechanism::VotesFinished) || !self.zones.is_empty() {
+        if accepted.is_some() && self.keeps(Rule::VotesFinished) || !self.zones.is_empty() {
             out.set_timer(Timer::Drive, self.timeouts.drive.clone());
         }
         Some(CoordinatorState {
@@ -459,7 +456,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             }
             Timer::GiveUp => self.give_up(id, state.to_mut(), out),
             Timer::Drive => {
-                if state.proposal.is_some() && !self.keeps(Mechanism::ProposesAgain) {
+                if state.proposal.is_some() && !self.keeps(Rule::ProposesAgain) {
                     return;
                 }
                 if state.accepted.is_some() || self.desired_view(state).is_some() {

@@ -54,7 +54,8 @@ pub mod routing;
 pub mod rules;
 
 use crate::kv::{Key, Op, Outcome, Refusal, Value};
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A connection's commands that are waiting for an earlier command on the same key.
@@ -87,7 +88,7 @@ impl<T> Default for Queues<T> {
 impl<T> Queues<T> {
     /// Adds a command on a key. Returns the command if it can start now, and queues it otherwise.
     pub fn enter(&mut self, key: Key, command: T, mechanisms: &impl Mechanisms) -> Option<T> {
-        let in_turn = mechanisms.keeps(Mechanism::KeysInTurn);
+        let in_turn = mechanisms.keeps(Rule::KeysInTurn);
         match self.0.get_mut(&key).filter(|_| in_turn) {
             Some(queue) => {
                 queue.push_back(command);
@@ -138,14 +139,12 @@ impl Exchange {
             (Op::Get, other) => Next::End(other),
             (write, Outcome::Done) => Next::End(replaced(write)),
             (write, Outcome::Refused(Refusal::Exists | Refusal::Absent | Refusal::Mismatch)) => {
-                match mechanisms.keeps(Mechanism::ExchangeRepeats) {
+                match mechanisms.keeps(Rule::ExchangeRepeats) {
                     true => Next::Again,
                     false => Next::End(replaced(write)),
                 }
             }
-            (_, Outcome::Unknown) if !mechanisms.keeps(Mechanism::UnknownEndsExchange) => {
-                Next::Again
-            }
+            (_, Outcome::Unknown) if !mechanisms.keeps(Rule::UnknownEndsExchange) => Next::Again,
             (_, other) => Next::End(other),
         }
     }

@@ -1,21 +1,23 @@
 //! What other crates of this workspace need of this one. Any release may change it.
 
+pub use crate::busy::policy::BusyPolicy;
 pub use crate::chain::stores::with_store;
 pub use crate::chain::wire::READS_AHEAD;
+pub use crate::clocks::actor::ClockActor;
 pub use crate::compat::chain::meaning;
-pub use crate::coordinator::mutants::granting_alone;
 pub use crate::ring::limits::Limits;
 pub use crate::ring::obsolete::is_obsolete_until_restart;
 pub use crate::ring::singles::{KeyStep, singles};
 pub use crate::ring::wire::GROUPS;
+pub use crate::rule::{Keeps, Mutable, Rule, Rules};
 pub use crate::shaping::chain::ChainShaper;
 pub use crate::shaping::ring::{RingShaper, promised_by_quorum};
 pub use crate::shaping::shaper::{Received, Shaper};
 pub use crate::shaping::turns::{Rivals, Turns};
 
-use crate::chain::Replica;
-use crate::mechanism::Mechanisms;
-use crate::ring::{Actor, ActorState, Key, MemoryRule, Message, Row, group};
+use crate::chain::{self, Replica};
+use crate::mechanism::{Mechanism, Mechanisms, Without};
+use crate::ring::{Actor, ActorState, Key, Message, Row};
 use crate::shipped::ChainActors;
 use crate::store::Store;
 
@@ -28,20 +30,32 @@ pub fn limited<S, M>(actor: Actor<S, M>, limits: Limits) -> Actor<S, M> {
     }
 }
 
-/// Returns a ring's actor that lacks a rule of the promises in memory.
-pub fn lacking<S, M>(actor: Actor<S, M>, rule: Option<MemoryRule>) -> Actor<S, M> {
-    match actor {
-        Actor::Node(node) => Actor::Node(node.lacking(rule)),
-        other => other,
+impl<S, M> Mutable for Actor<S, M> {
+    fn keeping(self, rules: Rules) -> Self {
+        match self {
+            Actor::Node(node) => Actor::Node(node.keeping(rules)),
+            Actor::Gateway(gateway) => Actor::Gateway(gateway.keeping(rules)),
+            Actor::Coordinator(coordinator) => Actor::Coordinator(coordinator.keeping(rules)),
+            Actor::Member(member) => Actor::Member(member.keeping(rules)),
+            Actor::Script(_) | Actor::Oracle(_) => self,
+        }
     }
 }
 
-/// Returns a ring's actor that lacks a rule of the groups of reads.
-pub fn lacking_in_reads<S, M>(mut actor: Actor<S, M>, rule: Option<group::Rule>) -> Actor<S, M> {
-    if let Actor::Gateway(gateway) = &mut actor {
-        gateway.lacks_in_reads = rule;
+impl<S, M> Mutable for chain::Actor<S, M> {
+    fn keeping(self, rules: Rules) -> Self {
+        match self {
+            Self::Replica(replica) => Self::Replica(replica.keeping(rules)),
+            Self::Gateway(gateway) => Self::Gateway(gateway.keeping(rules)),
+            Self::Coordinator(coordinator) => Self::Coordinator(coordinator.keeping(rules)),
+            Self::Script(_) => self,
+        }
     }
-    actor
+}
+
+/// Returns the mechanisms of the mutant that lacks a rule, for the actors' constructors.
+pub fn mechanisms_without(rule: Option<Rule>) -> Without {
+    Without(rule.and_then(Mechanism::of))
 }
 
 /// Returns whether a ring's replica takes a message for one of another epoch.

@@ -38,6 +38,7 @@ pub mod release;
 pub mod ring;
 #[doc(hidden)]
 pub mod roster;
+mod rule;
 pub mod session;
 #[doc(hidden)]
 pub mod shaping;

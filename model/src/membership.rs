@@ -110,10 +110,11 @@ pub use rumours::Suspicion;
 pub use table::{Entry, Rumour, Status, Table};
 pub use timeouts::{Timeouts, Timer};
 
-use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, impl_keeps};
+use crate::mechanism::{Intact, Mechanisms};
 use crate::membership::msg::{Gossip, Tell};
 use crate::nested::with_some;
 use crate::release::Release;
+use crate::rule::{Keeps, Rule, Rules, impl_keeps};
 use crate::store::Store;
 use rumours::logarithm;
 use serde::{Deserialize, Serialize};
@@ -143,6 +144,7 @@ pub struct Member<S, M = Intact> {
     coordinator: Option<Id>,
     timeouts: Timeouts,
     mechanisms: M,
+    rules: Rules,
     store: PhantomData<S>,
 }
 
@@ -226,7 +228,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         timeouts: Timeouts,
         mechanisms: M,
     ) -> Self {
-        Member { node, seeds, coordinator, timeouts, mechanisms, store: PhantomData }
+        Member {
+            node,
+            seeds,
+            coordinator,
+            timeouts,
+            mechanisms,
+            rules: Rules::default(),
+            store: PhantomData,
+        }
     }
 
     /// Starts in the next incarnation. Returns `None` without a store, since the member would then
@@ -236,11 +246,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         let Some(Row::Own { incarnation: before }) = store.get(&Key::Own) else {
             return None;
         };
-        let start = if self.keeps(Mechanism::LivesCounted) {
-            before.checked_add(1)?
-        } else {
-            before.max(1)
-        };
+        let start =
+            if self.keeps(Rule::LivesCounted) { before.checked_add(1)? } else { before.max(1) };
         store.put(Key::Own, Row::Own { incarnation: start });
         out.save(store.clone());
         let mut table = Table::default();

@@ -187,6 +187,8 @@ pub(crate) mod wire;
 #[doc(hidden)]
 pub use crate::compat::ring::promises;
 pub use crate::compat::ring::{GatewayState, Msg, NodeState, RingActor, RingState};
+#[doc(hidden)]
+pub use crate::compat::rules::memory::Rule as MemoryRule;
 pub use crate::nested::Nested;
 pub use actor::{Actor, ActorState};
 pub use gateway::{
@@ -196,7 +198,7 @@ pub use machine::{Executed, Machine};
 pub use message::Message;
 pub use msg::{Copied, Digest, Listed, Slice};
 #[doc(hidden)]
-pub use node::memory::{Memory, Rule as MemoryRule};
+pub use node::memory::Memory;
 pub use node::{AcceptorState, Node, RepairCursor, SPANS};
 pub use oracle::{Oracle, OracleState};
 pub use place::{Ring, Span};

@@ -16,21 +16,11 @@ pub(crate) mod turns;
 
 pub use crate::compat::chain::ChainShaping;
 pub use crate::compat::ring::RingShaping;
+pub use crate::compat::rules::shaping::Rule;
 pub use crate::compat::shaping::Shaping;
 pub use link::{LONG, Link, Network};
 
 use stateright::actor::Envelope;
-
-/// A rule that a mutant can disable.
-#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
-pub enum Rule {
-    /// A request for a page that is on its way is dropped.
-    PagesOnce,
-    /// A [`ChainShaping`] drops a page that was read before its learner's commit index.
-    FreshPages,
-    /// Changes wait for a page that is as new as they are.
-    ChangesWait,
-}
 
 /// A message for one of a node's actors.
 pub type Incoming<Msg> = Envelope<Box<Msg>>;

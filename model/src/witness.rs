@@ -52,8 +52,9 @@
 //! - A node served from an older copy while all nodes that saw the newer state were unreachable,
 //!   and restarted [`STARTS`] times before reaching any of them. The history goes no further back.
 
-use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, Without, impl_keeps};
+use crate::mechanism::{Intact, Mechanisms};
 use crate::release::Release;
+use crate::rule::{Keeps, Rule, Rules, impl_keeps};
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Actor, Id, Out};
 use std::borrow::Cow;
@@ -234,19 +235,12 @@ pub struct RollbackDetector<M = Intact> {
     rules: Rules,
 }
 
-impl_keeps!(RollbackDetector<M>, rules);
+impl_keeps!(RollbackDetector<M>);
 
 impl RollbackDetector {
     /// Creates a node's detector, given those of the other nodes.
     pub fn new(others: impl IntoIterator<Item = Id>, timeouts: Timeouts) -> Self {
         RollbackDetector::with(others, timeouts, Intact)
-    }
-}
-
-impl RollbackDetector<Without> {
-    /// Returns the mutant of this detector that breaks `rule`.
-    pub fn breaking(self, rule: Rule) -> Self {
-        RollbackDetector { rules: Rules::without(rule), ..self }
     }
 }
 
@@ -273,15 +267,15 @@ impl<M: Mechanisms> RollbackDetector<M> {
     /// `seen.start` survive only up to the lowest record count at any later startup.
     fn lacks(&self, own: &DiskHistory, seen: Mark) -> bool {
         if seen.store != own.store {
-            return self.keeps(Mechanism::StoresCompared);
+            return self.keeps(Rule::StoresCompared);
         }
         let mut starts = &own.starts[..];
-        if !self.keeps(Mechanism::StartsKept) {
+        if !self.keeps(Rule::StartsKept) {
             starts = &starts[starts.len().saturating_sub(1)..];
         }
         let same = starts.iter().position(|start| start.number == seen.start);
         let later = &starts[same.map_or(0, |at| at + 1)..];
-        let later = later.iter().filter(|_| self.keeps(Mechanism::StartsCompared));
+        let later = later.iter().filter(|_| self.keeps(Rule::StartsCompared));
         let fewest = later.map(|start| start.began).min();
         seen.records > fewest.unwrap_or(own.records)
     }
@@ -319,18 +313,18 @@ impl<M: Mechanisms> RollbackDetector<M> {
         }
         let (before, mark) = (state.memory.seen.get(&src).copied(), theirs.mark());
         let is_kept = before.is_some_and(|before| {
-            before == mark || self.lacks(&theirs, before) && self.keeps(Mechanism::MarksKept)
+            before == mark || self.lacks(&theirs, before) && self.keeps(Rule::MarksKept)
         });
         if !is_kept {
             let state = state.to_mut();
             state.memory.seen.insert(src, mark);
-            if self.keeps(Mechanism::MarksSaved) {
+            if self.keeps(Rule::MarksSaved) {
                 out.save(state.memory.clone());
             }
         }
         let seen = before.filter(|_| is_kept).unwrap_or(mark);
         out.send(src, Msg::Answer(Answer { start: theirs.newest(), seen }));
-        if !state.others.contains(&src) && self.keeps(Mechanism::JoinedTold) {
+        if !state.others.contains(&src) && self.keeps(Rule::JoinedTold) {
             let state = state.to_mut();
             state.others.insert(src);
             state.ignorant.insert(src);
@@ -369,7 +363,7 @@ impl<M: Mechanisms> RollbackDetector<M> {
 
     /// Returns whether an answer is to a request from before this node's last restart.
     fn is_late(&self, state: &RollbackDetectorState, answer: &Answer) -> bool {
-        answer.start != state.memory.own.newest() && self.keeps(Mechanism::AnswersOfStart)
+        answer.start != state.memory.own.newest() && self.keeps(Rule::AnswersOfStart)
     }
 
     /// Returns whether a message can never have an effect again. Only the model checker calls this,
@@ -411,7 +405,7 @@ impl<M: Mechanisms> Actor for RollbackDetector<M> {
     ) -> RollbackDetectorState {
         let own = DiskHistory { store: 0, starts: vec![Start { number: 0, began: 0 }], records: 0 };
         let nothing = Memory { own, seen: BTreeMap::new() };
-        let waits = !self.others.is_empty() && self.keeps(Mechanism::WitnessesAsked);
+        let waits = !self.others.is_empty() && self.keeps(Rule::WitnessesAsked);
         let state = RollbackDetectorState {
             memory: storage.clone().unwrap_or(nothing),
             others: self.others.clone(),
@@ -450,7 +444,7 @@ impl<M: Mechanisms> Actor for RollbackDetector<M> {
         out: &mut Out<Self>,
     ) {
         match timer {
-            Timer::Again if self.keeps(Mechanism::WitnessesAskedAgain) => {
+            Timer::Again if self.keeps(Rule::WitnessesAskedAgain) => {
                 self.ask(state, out);
             }
             Timer::Patience if state.verdict == Verdict::Open => {

@@ -168,7 +168,7 @@ impl Entry {
     }
 
     pub(crate) fn endings_lacking(&self, lacks: Lack, options: &Options) -> liveness::Report {
-        let mechanisms = lacks.mechanisms;
+        let mechanisms = lacks.mechanisms();
         let report = match &self.subject {
             Subject::Chain(setup) => {
                 let (model, fair) = setup.node_fair(mechanisms);

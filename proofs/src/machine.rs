@@ -29,8 +29,8 @@
 
 pub mod single;
 
-use chainring_model::Rule;
 use chainring_model::chain::Entry;
+use chainring_model::internal::Rule;
 use chainring_model::kv::{Batch, Effects, Key, Op, Table, Value};
 use chainring_model::machine::{Machine, Order, Range, Rows, copy_row};
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 //!
 //! [`mutants`](crate::mutants) has the corresponding mutants that lack one `Mechanism`.
 
-use crate::catalogue::{self, Entry};
+use crate::catalogue::{self, Entry, Lack};
 use crate::checker::run::Watcher;
 use crate::claim::Claim;
 use crate::claim::of_batches::{
@@ -106,7 +106,7 @@ impl RuleMutant {
     pub fn hunt(&self, progress: Option<Watcher>) -> MutantResult {
         let RuleMutant { rule, ref entry, schedule, .. } = *self;
         let falls = self.violates();
-        MutantSearch { name: rule.mutant(), lacks: rule.into(), entry, falls, schedule }
+        MutantSearch { name: rule.mutant(), lacks: Lack(Some(rule.into())), entry, falls, schedule }
             .run(progress)
     }
 }

@@ -230,7 +230,7 @@ impl Walk {
             None => {
                 let first = self.protocol.run(seed, self.lacks);
                 match self.protocol.subject(seed) {
-                    Subject::Ring(setup) if first.violation.is_none() && self.lacks.is_none() => {
+                    Subject::Ring(setup) if first.violation.is_none() && self.lacks.0.is_none() => {
                         has_groups = true;
                         let second = ring::groups::walked(&setup, None).run(SeededRng::new(!seed));
                         Run {

@@ -9,8 +9,10 @@
 //! - **Heartbeats** show only that a member can send. One that hears no peer therefore stops them,
 //!   and is removed like a dead one. To the protocol that is message loss.
 
-use super::{INTERVAL, MIN_DELAY, Policy, Rule};
+use super::policy::BusyPolicy;
+use super::{INTERVAL, MIN_DELAY};
 use crate::extension::Extension;
+use crate::rule::{Keeps, Rule};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -76,7 +78,7 @@ pub struct Sender {
 
 impl Sender {
     /// Takes an observation, and returns the message that describes the node's work.
-    pub fn observe(&mut self, policy: &Policy, seen: Observation) -> Option<Extension> {
+    pub fn on_observation(&mut self, policy: &BusyPolicy, seen: Observation) -> Option<Extension> {
         // A pause of the whole machine is the fault of no disk or link.
         let elapsed = seen.now.saturating_sub(self.observed).min(INTERVAL * 2);
         self.observed = seen.now;
@@ -90,7 +92,8 @@ impl Sender {
             true => (self.overdue + elapsed).min(OVERDUE * 2),
             false => self.overdue.saturating_sub(elapsed / 8),
         };
-        if self.overdue > OVERDUE && !self.syncing.is_zero() && policy.keeps(Rule::DiskBound) {
+        if self.overdue > OVERDUE && !self.syncing.is_zero() && policy.rules.keeps(Rule::DiskBound)
+        {
             return None;
         }
         let stalled = seen.step.max(explained);
@@ -98,7 +101,7 @@ impl Sender {
             return policy.message(stalled);
         }
         // Work that shows its progress may go on for any time.
-        if seen.is_carrying || seen.has_backlog && !policy.keeps(Rule::BacklogApart) {
+        if seen.is_carrying || seen.has_backlog && !policy.rules.keeps(Rule::BacklogApart) {
             return Some(Extension::Busy);
         }
         seen.has_backlog.then_some(Extension::Backlog)
@@ -106,17 +109,22 @@ impl Sender {
 
     /// Returns whether heartbeats have gone unanswered for a whole `lease`. The node then sends
     /// its peers neither those nor busy messages.
-    pub fn is_deaf(&self, policy: &Policy, lease: Duration) -> bool {
-        self.unanswered >= lease && policy.keeps(Rule::DeafIsSilent)
+    pub fn hears_no_peer(&self, policy: &BusyPolicy, lease: Duration) -> bool {
+        self.unanswered >= lease && policy.rules.keeps(Rule::DeafIsSilent)
     }
 
     /// Returns whether to send busy messages to a node of the chain that has been silent so long.
-    pub fn tells(policy: &Policy, silence: Duration) -> bool {
-        silence < CUT || !policy.keeps(Rule::PeerHeard)
+    pub fn tells_peer(policy: &BusyPolicy, silence: Duration) -> bool {
+        silence < CUT || !policy.rules.keeps(Rule::PeerHeard)
     }
 
     /// Returns how long the current commit has taken if work explains that, and else zero.
-    fn time_commit(&mut self, policy: &Policy, seen: Observation, elapsed: Duration) -> Duration {
+    fn time_commit(
+        &mut self,
+        policy: &BusyPolicy,
+        seen: Observation,
+        elapsed: Duration,
+    ) -> Duration {
         let earned = time_for(seen.large_bytes) * CREDIT;
         self.credits.push_back((earned, seen.now + earned + CHECKPOINT_DELAY));
         self.credits.retain(|(left, lapses)| !left.is_zero() && seen.now < *lapses);
@@ -126,21 +134,22 @@ impl Sender {
             return Duration::ZERO;
         }
         self.syncing += elapsed;
-        let is_sound = |(bytes, age)| age < time_for(bytes) || !policy.keeps(Rule::SliceBound);
-        if seen.slice.is_some_and(is_sound) && policy.keeps(Rule::SliceExcuses) {
+        let is_sound =
+            |(bytes, age)| age < time_for(bytes) || !policy.rules.keeps(Rule::SliceBound);
+        if seen.slice.is_some_and(is_sound) && policy.rules.keeps(Rule::SliceExcuses) {
             return self.syncing;
         }
         self.alone += elapsed;
         if self.alone > time_for(seen.commit_bytes) + COMMIT_CREDIT
-            && policy.keeps(Rule::CommitBound)
+            && policy.rules.keeps(Rule::CommitBound)
         {
             return Duration::ZERO;
         }
-        let credit = self.credits.front_mut().filter(|_| policy.keeps(Rule::SaveExcuses));
+        let credit = self.credits.front_mut().filter(|_| policy.rules.keeps(Rule::SaveExcuses));
         let Some((left, _)) = credit else {
             return Duration::ZERO;
         };
-        if policy.keeps(Rule::CreditSpent) {
+        if policy.rules.keeps(Rule::CreditSpent) {
             *left = left.saturating_sub(elapsed);
         }
         self.syncing
@@ -161,12 +170,12 @@ mod tests {
         Duration::from_millis(millis)
     }
 
-    fn policy() -> Policy {
-        Policy { own: 0.into(), bound: ms(3000), without: None }
+    fn policy() -> BusyPolicy {
+        BusyPolicy { own: 0.into(), bound: ms(3000), rules: Default::default() }
     }
 
     fn tick(sender: &mut Sender, seen: Observation) -> Option<Extension> {
-        sender.observe(&policy(), Observation { now: sender.observed + INTERVAL, ..seen })
+        sender.on_observation(&policy(), Observation { now: sender.observed + INTERVAL, ..seen })
     }
 
     /// Counts the messages during so many intervals.
@@ -243,11 +252,14 @@ mod tests {
         let mut sender = saved(0);
         count(&mut sender, 9, Observation { commit: Some(1), ..silent });
         count(&mut sender, 9, Observation { step: ms(50), ..silent });
-        sender.observe(&policy(), Observation { now: ms(9000), ..silent });
+        sender.on_observation(&policy(), Observation { now: ms(9000), ..silent });
         count(&mut sender, 3, silent);
-        assert_eq!([250, 251].map(|lease| sender.is_deaf(&policy(), ms(lease))), [true, false]);
+        assert_eq!(
+            [250, 251].map(|lease| sender.hears_no_peer(&policy(), ms(lease))),
+            [true, false]
+        );
         tick(&mut sender, Observation { silence: ms(249), ..silent });
-        assert!(!sender.is_deaf(&policy(), ms(250)));
-        assert_eq!([2499, 2500].map(|it| Sender::tells(&policy(), ms(it))), [true, false]);
+        assert!(!sender.hears_no_peer(&policy(), ms(250)));
+        assert_eq!([2499, 2500].map(|it| Sender::tells_peer(&policy(), ms(it))), [true, false]);
     }
 }

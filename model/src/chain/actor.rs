@@ -5,9 +5,10 @@ use super::{
     Gateway, Key, Message, Replica, Report, Row, Script, ScriptState, Timer, View, gateway, replica,
 };
 use crate::coordinator::{self, Coordinator, CoordinatorState};
-use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms};
+use crate::mechanism::{Intact, Mechanisms};
 use crate::nested::{Nested, lift, nested_store, with_part};
 use crate::release::Release;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -62,15 +63,15 @@ impl<S> ActorState<S> {
 
 impl<S: Store<Key, Row>, M: Mechanisms> Release for Actor<S, M> {
     fn leaves_at_once(&self, src: Id, _: Id, msg: &Message) -> bool {
-        let is_early = matches!(msg, Message::Synced(_)) && !self.keeps(Mechanism::SyncedThenSaid);
+        let is_early = matches!(msg, Message::Synced(_)) && !self.keeps(Rule::SyncedThenSaid);
         msg.leaves_at_once(src) || is_early
     }
 
     fn is_barrier(&self, msg: &Message) -> bool {
         let barrier = if matches!(msg, Message::Caught(_)) {
-            Mechanism::HandoverSynced
+            Rule::HandoverSynced
         } else {
-            Mechanism::InstallSynced
+            Rule::InstallSynced
         };
         msg.is_barrier() && self.keeps(barrier)
     }
@@ -81,7 +82,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Release for Actor<S, M> {
             | (Message::Committed(earlier), Message::Committed(later))
             | (Message::Synced(earlier), Message::Synced(later)) => earlier <= later,
             (Message::Ack(earlier), Message::Ack(later)) => earlier <= later,
-            (Message::Ack(_), Message::Durable(_)) => !self.keeps(Mechanism::AcksStay),
+            (Message::Ack(_), Message::Durable(_)) => !self.keeps(Rule::AcksStay),
             _ => false,
         }
     }
@@ -91,15 +92,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Release for Actor<S, M> {
     }
 
     fn starts_durably(&self) -> bool {
-        self.keeps(Mechanism::StartSynced)
+        self.keeps(Rule::StartSynced)
     }
 }
 
-impl<S, M: Mechanisms> Keeps<Mechanism> for Actor<S, M> {
-    /// Returns whether a protocol mechanism is enabled. Asks only the replica, because no other
+impl<S, M: Mechanisms> Keeps for Actor<S, M> {
+    /// Asks only the replica, because no other
     /// actor has mutants that change which messages wait for a disk sync.
-    fn keeps(&self, mechanism: Mechanism) -> bool {
-        !matches!(self, Actor::Replica(replica) if !replica.keeps(mechanism))
+    fn keeps(&self, rule: Rule) -> bool {
+        !matches!(self, Actor::Replica(replica) if !replica.keeps(rule))
     }
 }
 

@@ -27,7 +27,8 @@ use crate::chain::msg::{Invoke, Opened, Redirect, Reply, Request, Return};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::kv::{self, Op, OpId, Outcome, Refusal};
-use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, impl_keeps};
+use crate::mechanism::{Intact, Mechanisms};
+use crate::rule::{Keeps, Rule, Rules, impl_keeps};
 use crate::session::Sessions;
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -45,6 +46,7 @@ pub struct Gateway<S, M = Intact> {
     copies: usize,
     persistent_from: Option<u32>,
     mechanisms: M,
+    rules: Rules,
     store: PhantomData<S>,
 }
 
@@ -104,7 +106,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         mechanisms: M,
     ) -> Self {
         let (persistent_from, store) = (None, PhantomData);
-        Gateway { client, nearest, view, timeouts, copies: 1, persistent_from, mechanisms, store }
+        Gateway {
+            client,
+            nearest,
+            view,
+            timeouts,
+            copies: 1,
+            persistent_from,
+            mechanisms,
+            rules: Rules::default(),
+            store,
+        }
     }
 
     /// Makes the request slots numbered `lane` and above retry indefinitely: once sent, a write is
@@ -139,7 +151,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let Some(Row::Incarnation(started)) = store.get(&Key::Started) else {
             return ActorState::Stopped;
         };
-        let incarnation = if self.keeps(Mechanism::IncarnationGrows) { started + 1 } else { 1 };
+        let incarnation = if self.keeps(Rule::IncarnationGrows) { started + 1 } else { 1 };
         store.put(Key::Started, Row::Incarnation(incarnation));
         out.save(store.clone());
         out.send(self.client, Message::Opened(Opened { incarnation }));
@@ -165,10 +177,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             return;
         }
         match msg {
-            Message::Invoke(invoke) => {
-                if src == self.client && invoke.id.gateway == id {
-                    self.on_invoke(state, invoke, out);
-                }
+            Message::Invoke(invoke) if src == self.client && invoke.id.gateway == id => {
+                self.on_invoke(state, invoke, out)
             }
             Message::Reply(reply) => self.on_reply(state, reply, out),
             Message::Redirect(Redirect { view })
@@ -245,7 +255,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             }
         }
         for (number, lane) in &mut state.lanes {
-            mutants::after_install(&self.mechanisms, lane);
+            mutants::after_install(self, lane);
             lane.sent |= sent.contains(number);
         }
     }
@@ -274,7 +284,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Asks all coordinators for a newer view, since the coordinator that should announce it may be
     /// down.
     fn on_follow(&self, state: &State<S>, out: &mut Out<Actor<S, M>>) {
-        if !self.keeps(Mechanism::GatewaysFollow) {
+        if !self.keeps(Rule::GatewaysFollow) {
             return;
         }
         let epoch = state.view.epoch;
@@ -299,8 +309,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             return;
         };
         let target = if op.is_read() { state.view.tail() } else { self.head(state) };
-        let asks = number == 0 || self.keeps(Mechanism::RetryInEachLane);
-        if asks && self.keeps(Mechanism::Retry) {
+        let asks = number == 0 || self.keeps(Rule::RetryInEachLane);
+        if asks && self.keeps(Rule::Retry) {
             let op_id = state.op_id(id, number, lane.seq);
             let is_first = target.is_some() && !lane.sent;
             if is_first && let Some(lane) = state.to_mut().lanes.get_mut(&number) {
@@ -325,7 +335,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let Some((_, op, _)) = &lane.pending else {
             return;
         };
-        let known = op.is_read() || !lane.sent || !self.keeps(Mechanism::UnknownIsUnknown);
+        let known = op.is_read() || !lane.sent || !self.keeps(Rule::UnknownIsUnknown);
         if !known && self.persistent_from.is_some_and(|first| number >= first) {
             return;
         }
@@ -373,7 +383,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Returns the head, or `None` while the chain has too few members to accept writes.
     fn head(&self, state: &State<S>) -> Option<Id> {
         let has_copies = state.view.has_copies(self.copies);
-        let sends = has_copies || !self.keeps(Mechanism::CopiesAwaited);
+        let sends = has_copies || !self.keeps(Rule::CopiesAwaited);
         state.view.head().filter(|_| sends)
     }
 }

@@ -11,23 +11,24 @@ use crate::chain::msg::{
 };
 use crate::coordinator;
 use crate::coordinator::msg::Install;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
 use crate::prune::Prune;
+use crate::rule::{Keeps, Rule};
 use crate::session::Sessions;
 use crate::store::Store;
 use stateright::actor::Id;
 
 /// The mechanisms that make old state-transfer messages harmless. If a mutant disables any of them,
 /// such messages must not be pruned.
-const TRANSFERS: [Mechanism; 8] = [
-    Mechanism::RowsOfThisSince,
-    Mechanism::CaughtOfThisSince,
-    Mechanism::PartsOnce,
-    Mechanism::ChangesOnce,
-    Mechanism::PlaceDurable,
-    Mechanism::HandoverDurable,
-    Mechanism::TrimWhenCaughtUp,
-    Mechanism::JoinsByLearning,
+const TRANSFERS: [Rule; 8] = [
+    Rule::RowsOfThisSince,
+    Rule::CaughtOfThisSince,
+    Rule::PartsOnce,
+    Rule::ChangesOnce,
+    Rule::PlaceDurable,
+    Rule::HandoverDurable,
+    Rule::TrimWhenCaughtUp,
+    Rule::JoinsByLearning,
 ];
 
 impl<S: Store<Key, Row>, M: Mechanisms> Prune for Actor<S, M> {
@@ -68,7 +69,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             Message::Synced(it) => self.adds_nothing(state, it, state.progress.synced),
             // A head takes either for `Committed`.
             Message::Durable(it) | Message::Committed(it) if state.view.head() == Some(id) => {
-                it.term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
+                it.term.epoch < state.view.epoch && self.keeps(Rule::EpochCheck)
             }
             // Compare with the commit index, because the sync progress that the predecessor has
             // reported is lost in a crash.
@@ -84,7 +85,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             }
             Message::DataDiverged(epoch) => *epoch < state.view.epoch,
             Message::Ack(Ack { epoch, index }) => {
-                *epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
+                *epoch < state.view.epoch && self.keeps(Rule::EpochCheck)
                     || *epoch == state.view.epoch
                         && *index <= state.committed
                         && self.timeouts.unheard.is_none()
@@ -101,13 +102,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Returns whether a confirmation of a sync is of a past term, or says no more than is `known`.
     fn adds_nothing(&self, state: &replica::State<S>, sync: &Durable, known: u64) -> bool {
         let Durable { term, index } = *sync;
-        self.is_past_term(state, &term) && self.keeps(Mechanism::DurableOfTerm)
-            || term == state.progress.term && index <= known && self.keeps(Mechanism::Terms)
+        self.is_past_term(state, &term) && self.keeps(Rule::DurableOfTerm)
+            || term == state.progress.term && index <= known && self.keeps(Rule::Terms)
     }
 
     /// Returns whether a later epoch or term has superseded `term`.
     fn is_past_term(&self, state: &replica::State<S>, term: &Term) -> bool {
-        term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
+        term.epoch < state.view.epoch && self.keeps(Rule::EpochCheck)
             || term.epoch == state.view.epoch && self.is_over(state, term)
     }
 
@@ -122,7 +123,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             coordinator::Msg::Install(Install { view }) => view.epoch <= state.view.epoch,
             coordinator::Msg::Lease(coordinator::msg::Lease { boot, n }) => {
                 let (grant, newest) = ((*boot, *n), (state.lease.boot, state.lease.n));
-                self.keeps(Mechanism::BootCheck)
+                self.keeps(Rule::BootCheck)
                     && grant <= newest
                     && (*boot < state.lease.boot || !state.lease.awaits(src, *n))
             }
@@ -133,7 +134,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Returns whether a message of a state transfer is obsolete. An ended transfer never resumes,
     /// and cursors and indexes only advance.
     fn transfer_is_obsolete(&self, id: Id, state: &replica::State<S>, msg: &Message) -> bool {
-        if !TRANSFERS.iter().all(|mechanism| self.keeps(*mechanism)) {
+        if !TRANSFERS.iter().all(|rule| self.keeps(*rule)) {
             return false;
         }
         let is_past = |since: u64| {
@@ -195,7 +196,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Returns whether a message can never affect this gateway. Sequence numbers only grow, and a
     /// restart ends all earlier operations.
     fn is_obsolete(&self, state: &gateway::State<S>, msg: &Message) -> bool {
-        if !self.keeps(Mechanism::IncarnationGrows) {
+        if !self.keeps(Rule::IncarnationGrows) {
             return false;
         }
         match msg {

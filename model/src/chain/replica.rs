@@ -78,7 +78,8 @@ use crate::chain::msg::{Redirect, Reply, Request, Scan, ScanFor, Update};
 use crate::coordinator;
 use crate::kv::{self, Op, OpId, Outcome};
 use crate::machine::Machine;
-use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, Without, impl_keeps};
+use crate::mechanism::{Intact, Mechanisms};
+use crate::rule::{Keeps, Rule, Rules, impl_keeps};
 use crate::store::Store;
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Id, Out};
@@ -140,7 +141,7 @@ pub struct Replica<S, M = Intact> {
     store: PhantomData<S>,
 }
 
-impl_keeps!(Replica<S, M>, rules);
+impl_keeps!(Replica<S, M>);
 
 /// The state of a chain's replica.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -258,13 +259,6 @@ impl<S, M> Replica<S, M> {
     /// Sets the feature level with which the replica starts.
     pub(crate) fn at_level(self, level: u32) -> Self {
         Replica { level, ..self }
-    }
-}
-
-impl<S> Replica<S, Without> {
-    /// Returns the mutant of this replica that breaks `rule`.
-    pub fn breaking(self, rule: Rule) -> Self {
-        Replica { rules: Rules::without(rule), ..self }
     }
 }
 
@@ -401,17 +395,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             lease,
             level: self.level,
         };
-        if self.keeps(Mechanism::LogRecovery) {
-            let resumes_learning = self.keeps(Mechanism::LearnerRecovers);
+        if self.keeps(Rule::LogRecovery) {
+            let resumes_learning = self.keeps(Rule::LearnerRecovers);
             state.recover_log(self.retain_bytes, resumes_learning);
         }
-        if !self.keeps(Mechanism::RetainedRecovered) {
+        if !self.keeps(Rule::RetainedRecovered) {
             (state.retained, state.held) = (state.committed + 1, RetainedLog::default());
         }
         self.begin_doubt(id, &mut state);
         self.begin_term(id, &mut state, out);
         mutants::after_start(self, &mut state);
-        if !state.window.is_empty() && self.keeps(Mechanism::ResumeAfterRestart) {
+        if !state.window.is_empty() && self.keeps(Rule::ResumeAfterRestart) {
             out.set_timer(Timer::Resend, self.timeouts.resend.clone());
         }
         self.recover_transfer(id, &mut state, out);
@@ -496,14 +490,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         match self.admission(state, &op_id) {
             Admission::Stale | Admission::Logged => return,
             Admission::Committed(outcome) => {
-                if self.keeps(Mechanism::RecordedOutcome) {
+                if self.keeps(Rule::RecordedOutcome) {
                     out.send(op_id.gateway, Message::Reply(Reply { id: op_id, outcome }));
                 }
                 return;
             }
             Admission::Fresh => {}
         }
-        let awaits = self.keeps(Mechanism::CopiesAwaited);
+        let awaits = self.keeps(Rule::CopiesAwaited);
         if self.is_full(&state.window) || awaits && !state.view.has_copies(self.copies) {
             return; // the gateway retries
         }
@@ -540,12 +534,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     fn is_of_another_epoch(&self, state: &State<S>, epoch: u64) -> bool {
-        epoch != state.view.epoch && self.keeps(Mechanism::EpochCheck)
+        epoch != state.view.epoch && self.keeps(Rule::EpochCheck)
     }
 
     /// Returns the next member of the chain, or the learner if this tail has handed over.
     pub(super) fn successor(&self, id: Id, state: &State<S>) -> Option<Id> {
-        let commits = self.keeps(Mechanism::LearnerCommits);
+        let commits = self.keeps(Rule::LearnerCommits);
         let handed_over = || state.has_handed_over(id) && commits;
         let learner = || handed_over().then(|| state.view.learner()).flatten();
         state.view.successor(id).or_else(learner)
@@ -570,7 +564,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let outcome = state.apply(index, &entry, self.lane(&entry.id));
         let returns = self.retain_bytes > 0;
         if returns || self.has_learner(id, state) && !state.has_handed_over(id) {
-            if entry.op.bytes() > KEPT_BYTES && self.keeps(Mechanism::RowsNotOperations) {
+            if entry.op.bytes() > KEPT_BYTES && self.keeps(Rule::RowsNotOperations) {
                 state.store.put(Key::Log(index), entry.without_values());
             }
             state.retain(index, weight(entry.keys()), self.retain_bytes);
@@ -604,29 +598,26 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     fn is_full(&self, window: &Window) -> bool {
         (window.len() >= self.window_entries || window.bytes() >= self.window_bytes)
-            && self.keeps(Mechanism::WindowBound)
+            && self.keeps(Rule::WindowBound)
     }
 
     /// Returns the deduplication table's key for the request slot that an operation uses.
     fn lane(&self, id: &OpId) -> Key {
-        let apart = self.keeps(Mechanism::LanesApart);
+        let apart = self.keeps(Rule::LanesApart);
         Key::Lane(id.gateway, if apart { id.lane } else { 0 })
     }
 
     /// Checks an operation against the log and the deduplication table for duplicates.
     pub(super) fn admission(&self, state: &State<S>, id: &OpId) -> Admission {
-        if !self.keeps(Mechanism::Deduplication) {
+        if !self.keeps(Rule::Deduplication) {
             return Admission::Fresh;
         }
-        let with_incarnation = self.keeps(Mechanism::IncarnationCheck);
+        let with_incarnation = self.keeps(Rule::IncarnationCheck);
         let number = |incarnation, seq| (if with_incarnation { incarnation } else { 0 }, seq);
         let newest = |logged: OpId| number(logged.incarnation, logged.seq);
         let this = newest(*id);
-        let logged = if self.keeps(Mechanism::LogAdmission) {
-            state.window.newest(id).map(newest)
-        } else {
-            None
-        };
+        let logged =
+            if self.keeps(Rule::LogAdmission) { state.window.newest(id).map(newest) } else { None };
         if logged == Some(this) {
             return Admission::Logged;
         }

@@ -6,6 +6,7 @@
 
 #[doc(hidden)]
 pub mod encoding;
+mod group;
 #[doc(hidden)]
 pub mod grouping;
 mod msg;

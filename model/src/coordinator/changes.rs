@@ -2,7 +2,8 @@
 
 use super::{Coordinator, Key, Msg, MsgOf, Row, StateOf, Timer, View};
 use crate::coordinator::msg::{Install, Prepare};
-use crate::mechanism::{Keeps, Mechanisms, Rule, Rules};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::collections::BTreeSet;
@@ -51,12 +52,6 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     #[doc(hidden)]
     pub fn is_reconfigurable(&self) -> bool {
         self.is_reconfigurable
-    }
-
-    /// Returns the mutant of this coordinator that breaks `rule`.
-    pub fn breaking(mut self, rule: Rule) -> Self {
-        self.rules = Rules::without(rule);
-        self
     }
 
     /// Returns whether the newest view omits this coordinator, which then only follows views.

@@ -2,7 +2,8 @@
 
 use super::{Ballot, Coordinator, Key, Msg, Row, StateOf, Timer, View, mutants};
 use crate::coordinator::msg::{Accept, Accepted, Ask, Install, Prepare, Promise};
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -54,7 +55,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     ) {
         if decided.epoch() < state.decided.epoch() {
             let epoch = decided.epoch() + 1;
-            if !self.keeps(Mechanism::DecidedAnswers) {
+            if !self.keeps(Rule::DecidedAnswers) {
                 return mutants::promise_again(src, epoch, ballot, out);
             }
             let view = state.decided.clone();
@@ -68,7 +69,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             self.install(id, state, decided, out);
         }
         state.promised = Some(ballot);
-        if self.keeps(Mechanism::PromiseSaved) {
+        if self.keeps(Rule::PromiseSaved) {
             state.save_vote(out);
         }
         let epoch = state.decided.epoch() + 1;
@@ -108,13 +109,13 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     ) {
         let epoch = view.epoch();
         if epoch <= state.decided.epoch() {
-            if !self.keeps(Mechanism::DecidedAnswers) {
+            if !self.keeps(Rule::DecidedAnswers) {
                 return mutants::vote_again(src, epoch, ballot, out);
             }
             let view = state.decided.clone();
             return out.send(src, Msg::Install(Install { view }));
         }
-        if !self.permits(&state.decided, &view) && self.keeps(Mechanism::VotesInOrder)
+        if !self.permits(&state.decided, &view) && self.keeps(Rule::VotesInOrder)
             || !self.keeps_copies(state, &view)
             || !self.suspects_all_abandoned(state, &view)
             || Some(ballot) < state.promised
@@ -123,8 +124,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             return;
         }
         if !state.may_leave_out(&view)
-            && self.keeps(Mechanism::LeaseWait)
-            && self.keeps(Mechanism::EveryVoteWaits)
+            && self.keeps(Rule::LeaseWait)
+            && self.keeps(Rule::EveryVoteWaits)
         {
             if !state.withheld.contains(&view) {
                 state.to_mut().withheld.insert(view);
@@ -138,7 +139,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.accepted = Some((ballot, view));
         state.save_vote(out);
         out.send(src, Msg::Accepted(Accepted { epoch, ballot }));
-        if self.keeps(Mechanism::VotesFinished) {
+        if self.keeps(Rule::VotesFinished) {
             out.set_timer(Timer::Drive, self.timeouts.drive_in(ballot.round));
         }
     }
@@ -183,7 +184,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         let Some(round) = round.checked_add(1) else { return }; // no ballot is used twice
         let ballot = Ballot { round, proposer: id };
         state.promised = Some(ballot);
-        if self.keeps(Mechanism::PromiseSaved) {
+        if self.keeps(Rule::PromiseSaved) {
             state.save_vote(out);
         }
         let (promises, votes) = (BTreeMap::new(), BTreeSet::new());
@@ -214,7 +215,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
         let promises = std::mem::take(&mut proposal.promises);
         let votes = promises.into_values().flatten();
-        let newest = if self.keeps(Mechanism::NewestVote) {
+        let newest = if self.keeps(Rule::NewestVote) {
             votes.max_by_key(|(ballot, _)| *ballot)
         } else {
             votes.min_by_key(|(ballot, _)| *ballot)
@@ -228,7 +229,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         };
         let ballot = proposal.ballot;
         proposal.view = Some(view.clone());
-        if self.withholds_alone && state.removes_heard_member_alone(&view) {
+        if state.removes_heard_member_alone(&view) && self.keeps(Rule::ReportedIsIgnored) {
             state.withheld.insert(view.clone());
         }
         self.broadcast(id, &state.decided, Msg::Accept(Accept { ballot, view }), out);
@@ -243,7 +244,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         };
         if votes.contains(&id)
             || state.promised != Some(*ballot)
-            || !state.may_leave_out(view) && self.keeps(Mechanism::LeaseWait)
+            || !state.may_leave_out(view) && self.keeps(Rule::LeaseWait)
             || !self.keeps_copies(state, view)
             || !self.suspects_all_abandoned(state, view)
             || self.votes_last(state, view) && votes.len() + 1 < self.majority(state)
@@ -315,10 +316,10 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.suspects.retain(|member| members.contains(member));
         state.unheard.retain(|member, _| !members.contains(member));
         state.heard.retain(|member, _| members.contains(member));
-        let remembered = self.keeps(Mechanism::GrantsRemembered);
+        let remembered = self.keeps(Rule::GrantsRemembered);
         state.leases.retain(|member, _| members.contains(member) && remembered);
         self.inherit(id, state, &view, out);
-        if self.keeps(Mechanism::ReportsHeeded) {
+        if self.keeps(Rule::ReportsHeeded) {
             state.reports.retain(|src, report| self.heeds(&view, *src, report));
         }
         state.decided = view;
@@ -335,7 +336,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
 
     /// Returns the number of coordinators that form a quorum.
     fn majority(&self, state: &StateOf<V, S>) -> usize {
-        if !self.keeps(Mechanism::ViewsByMajority) {
+        if !self.keeps(Rule::ViewsByMajority) {
             return 1;
         }
         state.decided.coordinators().len() / 2 + 1

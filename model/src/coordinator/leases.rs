@@ -2,7 +2,8 @@
 
 use super::{Coordinator, Key, Msg, Row, StateOf, Timer, View};
 use crate::coordinator::msg::{Ask, Heartbeat, Install, Lease};
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -21,7 +22,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         out: &mut Out<Self>,
     ) {
         if epoch < state.decided.epoch() {
-            if self.keeps(Mechanism::OldHeartbeatsAnswered) {
+            if self.keeps(Rule::OldHeartbeatsAnswered) {
                 let view = state.decided.clone();
                 out.send(src, Msg::Install(Install { view }));
             }
@@ -56,13 +57,13 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             self.suspect(&state.decided, id, src, state.doubt.level),
         );
         if !state.decided.leased().contains(&src)
-            || epoch > state.decided.epoch() && self.keeps(Mechanism::GrantsInView)
-            || state.is_against(src, self.keeps(Mechanism::VoteEndsGrants))
+            || epoch > state.decided.epoch() && self.keeps(Rule::GrantsInView)
+            || state.is_against(src, self.keeps(Rule::VoteEndsGrants))
             || self.may_be_replaced(state, epoch)
         {
             return;
         }
-        if state.leases.insert(src, true) != Some(true) || self.keeps(Mechanism::GrantsTimed) {
+        if state.leases.insert(src, true) != Some(true) || self.keeps(Rule::GrantsTimed) {
             out.set_timer(Timer::Expire(src), self.grant());
         }
         out.send(src, Msg::Lease(Lease { boot, n }));

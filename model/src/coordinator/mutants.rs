@@ -27,9 +27,3 @@ pub(super) fn vote_again<V: View, S: Store<Key, Row<V>>, M: Mechanisms>(
 ) {
     out.send(proposer, Msg::Accepted(Accepted { epoch, ballot }));
 }
-
-/// Returns the mutant of a sole coordinator that renews the grants which its own proposal waits
-/// for.
-pub fn granting_alone<V, S, M>(coordinator: Coordinator<V, S, M>) -> Coordinator<V, S, M> {
-    Coordinator { withholds_alone: false, ..coordinator }
-}

@@ -2,8 +2,9 @@
 
 use super::{Ballot, Coordinator, Key, Msg, MsgOf, Row, StateOf, View};
 use crate::coordinator::msg::{Accept, Accepted, Install, Prepare, Promise};
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
 use crate::prune::Prune;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::Id;
 
@@ -12,7 +13,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     /// its promised ballot never decrease.
     pub(crate) fn is_obsolete(&self, state: &StateOf<V, S>, msg: &MsgOf<V>) -> bool {
         let next = state.decided.epoch() + 1;
-        let lasting = self.keeps(Mechanism::PromiseSaved);
+        let lasting = self.keeps(Rule::PromiseSaved);
         let below = |ballot: &Ballot| lasting && Some(*ballot) < state.promised;
         // A proposer never returns to an abandoned ballot.
         let pursued =

@@ -2,7 +2,8 @@
 
 use super::{Coordinator, Key, Msg, Row, StateOf, Timeouts, Timer, View};
 use crate::coordinator::msg::Unheard;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -44,7 +45,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         out: &mut Out<Self>,
     ) {
         if state.reports.get(&src) == Some(&report)
-            || !self.heeds(&state.decided, src, &report) && self.keeps(Mechanism::ReportsHeeded)
+            || !self.heeds(&state.decided, src, &report) && self.keeps(Rule::ReportsHeeded)
         {
             return;
         }
@@ -92,7 +93,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     /// Tells all coordinators, repeatedly, which nodes this coordinator would force-remove, after
     /// keys have lacked a majority of live replicas for too long.
     pub(super) fn give_up(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
-        let alone = !self.keeps(Mechanism::GiveUpByMajority);
+        let alone = !self.keeps(Rule::GiveUpByMajority);
         let lost = state.decided.unserved(&state.reports);
         let report = lost.and_then(|lost| state.decided.would_give_up(lost, alone));
         let Some(report) = report else { return };
@@ -171,7 +172,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     ) {
         let Unheard { member, by, beside, epoch, n } = unheard;
         let newest = state.said.get(&by).map(|notice| (notice.epoch, notice.n));
-        let is_old = newest >= Some((epoch, n)) && self.keeps(Mechanism::SaidOnce);
+        let is_old = newest >= Some((epoch, n)) && self.keeps(Rule::SaidOnce);
         if by == id || is_old || epoch < state.decided.epoch() {
             return;
         }
@@ -206,10 +207,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     /// another coordinator still receives nothing from the node.
     fn has_to_wait(&self, id: Id, state: &mut StateOf<V, S>, src: Id, out: &mut Out<Self>) -> bool {
         let pause = self.timeouts.pause;
-        if pause == 0
-            || state.decided.members().contains(&src)
-            || !self.keeps(Mechanism::MissedWait)
-        {
+        if pause == 0 || state.decided.members().contains(&src) || !self.keeps(Rule::MissedWait) {
             return false;
         }
         out.cancel_timer(Timer::Suspect(src));
@@ -281,7 +279,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
 
     /// Returns the view that this coordinator would propose, if the view should change.
     pub(super) fn desired_view(&self, state: &StateOf<V, S>) -> Option<V> {
-        let copies = if self.keeps(Mechanism::CopiesKept) { self.copies } else { 1 };
+        let copies = if self.keeps(Rule::CopiesKept) { self.copies } else { 1 };
         self.next_view(copies, state)
     }
 
@@ -297,14 +295,14 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     /// would drop.
     pub(super) fn votes_last(&self, state: &StateOf<V, S>, view: &V) -> bool {
         let is_unusual = !state.decided.keeps(view, self.usual) || state.decided.abandons(view);
-        is_unusual && self.keeps(Mechanism::UnusualVotedLast)
+        is_unusual && self.keeps(Rule::UnusualVotedLast)
     }
 
     /// Returns whether `view` satisfies this coordinator's `min-copies`.
     pub(super) fn keeps_copies(&self, state: &StateOf<V, S>, view: &V) -> bool {
         state.decided.keeps(view, self.copies)
-            || !self.keeps(Mechanism::CopiesKept)
-            || !self.keeps(Mechanism::CopiesVoted)
+            || !self.keeps(Rule::CopiesKept)
+            || !self.keeps(Rule::CopiesVoted)
     }
 
     pub(super) fn first_heartbeat(&self, view: &V, id: Id) -> Range<Duration> {

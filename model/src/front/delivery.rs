@@ -13,7 +13,7 @@
 //! barrier. Only the reply waits, because a read that follows the reply must see the writes whose
 //! messages the subscriber did not get.
 
-use super::rules::{Rule, Rules};
+use crate::rule::{Keeps, Rule, Rules};
 
 /// The state of a replica that is a member of the newest view that it knows.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]

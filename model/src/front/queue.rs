@@ -10,8 +10,8 @@
 //! that element. So its run is *persistent*: it has no deadline, and the pop cannot be cancelled.
 
 use super::resend::Failure;
-use super::rules::{Rule, Rules};
 use crate::chain::Reads;
+use crate::rule::{Keeps, Rule, Rules};
 use std::collections::VecDeque;
 use std::ops::Range;
 

@@ -4,8 +4,8 @@
 //! Replicas deduplicate batches by operation id. A run that is resent in another batch gets a new
 //! id, so it may be resent only if the replies prove that it was not executed.
 
-use super::rules::{Rule, Rules};
 use crate::kv::{Outcome, Value};
+use crate::rule::{Keeps, Rule, Rules};
 
 /// The reason why a group of commands got no replies.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]

@@ -6,7 +6,7 @@
 //! map, and queues its commands again. The specification is `proofs/spec/src/routes.rs`.
 
 use super::queue::{Command, Queue};
-use super::rules::{Rule, Rules};
+use crate::rule::{Keeps, Rule, Rules};
 
 /// The map `M` by which a connection's commands are queued.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]

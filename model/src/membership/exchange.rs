@@ -1,8 +1,9 @@
 //! Anti-entropy: two members occasionally compare one page of their tables.
 
 use super::{Entry, GossipKind, Key, Member, PART, Part, Row, Status, Timer, table};
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
 use crate::membership::msg::{Compare, Rows, Same, Tell};
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::collections::BTreeMap;
@@ -142,7 +143,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             let fits = |(member, entry): &(Id, &Entry)| *member != id && status_fits(entry.status);
             state.table.from(after).find(fits).map(|(member, _)| member)
         };
-        let seeks_dead = self.keeps(Mechanism::DeadSought);
+        let seeks_dead = self.keeps(Rule::DeadSought);
         let of_dead = next(dead, |status| status == Status::Dead).filter(|_| seeks_dead);
         let of_alive = next(partner, |status| !status.is_gone());
         let (next, is_dead) = match (of_alive, of_dead) {

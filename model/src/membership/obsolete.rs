@@ -1,9 +1,10 @@
 //! Rules for when a message can never again affect a member. Only the checker uses them.
 
 use super::{GossipKind, Key, Member, MemberState, Msg, Number, Row, Rumour};
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
 use crate::membership::msg::{Ack, Gossip, Rows, Same};
 use crate::prune::Prune;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::Id;
 
@@ -45,8 +46,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         state: &MemberState<S>,
         Rumour { member, entry }: &Rumour,
     ) -> bool {
-        let intact =
-            [Mechanism::NewerRowsOnly, Mechanism::TombstonesOfMembers, Mechanism::RefutationSaved];
+        let intact = [Rule::NewerRowsOnly, Rule::TombstonesOfMembers, Rule::RefutationSaved];
         let known = state
             .table
             .get(*member)

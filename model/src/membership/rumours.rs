@@ -3,8 +3,9 @@
 use super::{
     Entry, Key, MAX_MEMBERS, Member, MemberState, Msg, NEWS, Part, Row, Rumour, Status, Timer,
 };
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
 use crate::membership::msg::Report;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::collections::BTreeSet;
@@ -42,7 +43,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             let state = state.to_mut();
             if rumour.member == id {
                 refuted |= self.refute(id, state, rumour);
-                stored |= refuted && self.keeps(Mechanism::RefutationSaved);
+                stored |= refuted && self.keeps(Rule::RefutationSaved);
                 continue;
             }
             let before = state.table.get(rumour.member).copied();
@@ -50,7 +51,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             gone |= buried != before.is_some_and(|before| before.status.is_gone());
             stored |= before.map(Entry::settled) != Some(rumour.entry.settled());
             state.take(rumour);
-            if buried && !self.keeps(Mechanism::TombstonesOfMembers) {
+            if buried && !self.keeps(Rule::TombstonesOfMembers) {
                 state.forget(rumour.member);
             }
         }
@@ -68,13 +69,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         let Some(known) = state.table.get(*member) else {
             let has_capacity = state.table.len() < MAX_MEMBERS;
             return has_capacity
-                && (self.keeps(Mechanism::TombstonesOfMembers) || !entry.status.is_gone());
+                && (self.keeps(Rule::TombstonesOfMembers) || !entry.status.is_gone());
         };
         let is_newer = entry.version() > known.version();
         if *member == id {
-            return is_newer && self.keeps(Mechanism::Refutation);
+            return is_newer && self.keeps(Rule::Refutation);
         }
-        if !self.keeps(Mechanism::NewerRowsOnly) {
+        if !self.keeps(Rule::NewerRowsOnly) {
             return entry != known;
         }
         let is_confirmed = |by| match state.suspicions.get(member) {
@@ -94,7 +95,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             return false; // no correct member reaches the last incarnation
         };
         state.table.insert(id, Entry { incarnation, ..own });
-        if self.keeps(Mechanism::RefutationSaved) {
+        if self.keeps(Rule::RefutationSaved) {
             state.store.put(Key::Own, Row::Own { incarnation });
         }
         true

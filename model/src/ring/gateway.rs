@@ -23,7 +23,6 @@ pub use reads::ReadGroup;
 pub use rider::PiggybackedPrepare;
 
 use super::bounds::is_believable;
-use super::group;
 use super::limits::Limits;
 use super::node::install;
 use super::place::position;
@@ -33,10 +32,11 @@ use super::{
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::kv::{self, Op, OpId, Outcome, Refusal, Value};
-use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, impl_keeps};
+use crate::mechanism::{Intact, Mechanisms};
 use crate::ring::msg::{
     Accept, Accepted, Behind, Invoke, Opened, Prepare, Promise, Read, Refuse, Return, Vote,
 };
+use crate::rule::{Keeps, Rule, Rules, impl_keeps};
 use crate::session::Sessions;
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -70,14 +70,12 @@ pub struct Gateway<S, M = Intact> {
     /// Whether the write of an absent key waits for the promises of all replicas.
     awaits_promises: bool,
     limits: Limits,
-    /// The rule of groups of reads that a mutant lacks.
-    pub(crate) lacks_in_reads: Option<group::Rule>,
     mechanisms: M,
     rules: Rules,
     store: PhantomData<S>,
 }
 
-impl_keeps!(Gateway<S, M>, rules);
+impl_keeps!(Gateway<S, M>);
 
 /// The state of a ring's gateway.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -247,7 +245,6 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             heeds_late_refusals: true,
             awaits_promises: true,
             limits: Limits::default(),
-            lacks_in_reads: None,
             mechanisms,
             rules: Rules::default(),
             store: PhantomData,
@@ -435,7 +432,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let Phase::Reading { votes } = &mut pending.phase else { return };
         votes.insert(src, (ballot, vote.voted, vote.value));
         let agrees = |id: &Id| matches!(votes.get(id), Some((other, true, _)) if *other == ballot);
-        let answer = if !self.keeps(Mechanism::ReadQuorum) {
+        let answer = if !self.keeps(Rule::ReadQuorum) {
             mutants::highest_vote(self, view, at, votes)
         } else if self.is_quorum(view, at, |id| agrees(&id)) {
             votes.get(&src).map(|(.., value)| value.clone())
@@ -532,7 +529,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let is_vote = voted && accepted > Ballot::default();
         *agreed = is_vote && (promised.is_empty() || (*agreed && accepted == *highest));
         promised.insert(src);
-        let with_epoch = self.keeps(Mechanism::BallotEpoch);
+        let with_epoch = self.keeps(Rule::BallotEpoch);
         let rank = |ballot: Ballot| if with_epoch { ballot } else { Ballot { epoch: 0, ..ballot } };
         // Equal ballots have equal contents, except that missing registers may differ in their
         // assumed version. Take the highest version.
@@ -570,47 +567,46 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     ) {
         let Some(pending) = state.pending_mut(&id) else { return };
         let found = self.recall(pending, id, &newest);
-        let (content, outcome) =
-            if let Some(outcome) = found.filter(|_| self.keeps(Mechanism::Recent)) {
-                if is_chosen || !self.keeps(Mechanism::FoundAccepted) {
+        let (content, outcome) = if let Some(outcome) = found.filter(|_| self.keeps(Rule::Recent)) {
+            if is_chosen || !self.keeps(Rule::FoundAccepted) {
+                return self.end(state, id, outcome, out);
+            }
+            (newest, outcome)
+        } else {
+            let smallest = pending.base.filter(|_| self.keeps(Rule::SmallestBase));
+            let mut base = smallest.map_or(newest.version, |base| base.min(newest.version));
+            let is_remembered = newest.version - base <= self.recent as u64;
+            if !pending.op.is_read() && !is_remembered && self.keeps(Rule::Recent) {
+                if pending.proposed {
+                    return self.end(state, id, Outcome::Unknown, out);
+                }
+                base = newest.version; // no earlier attempt can take effect
+            }
+            // If this version was chosen without the operation, no attempt on an older version
+            // can still take effect.
+            pending.base = Some(if is_chosen { newest.version } else { base });
+            let (next, outcome) = self.execute(pending, id, &newest);
+            if let Some(next) = next {
+                pending.proposed = true;
+                (next, outcome)
+            } else {
+                let is_rash = if matches!(outcome, Outcome::Refused(_)) {
+                    !self.keeps(Rule::RefusalAccepted)
+                } else {
+                    !self.keeps(Rule::UnchangedChosen)
+                };
+                // Another gateway may still build on an earlier attempt's proposal, until a
+                // quorum accepts this ballot.
+                let is_open = pending.proposed && self.keeps(Rule::RefusalOfAll);
+                // A tombstone cannot be purged while a higher ballot is promised, so have it
+                // accepted again under this ballot.
+                let is_swept = newest.value.is_none() && self.timeouts.sweep.is_some();
+                if (is_chosen && !is_open && !is_swept) || is_rash {
                     return self.end(state, id, outcome, out);
                 }
                 (newest, outcome)
-            } else {
-                let smallest = pending.base.filter(|_| self.keeps(Mechanism::SmallestBase));
-                let mut base = smallest.map_or(newest.version, |base| base.min(newest.version));
-                let is_remembered = newest.version - base <= self.recent as u64;
-                if !pending.op.is_read() && !is_remembered && self.keeps(Mechanism::Recent) {
-                    if pending.proposed {
-                        return self.end(state, id, Outcome::Unknown, out);
-                    }
-                    base = newest.version; // no earlier attempt can take effect
-                }
-                // If this version was chosen without the operation, no attempt on an older version
-                // can still take effect.
-                pending.base = Some(if is_chosen { newest.version } else { base });
-                let (next, outcome) = self.execute(pending, id, &newest);
-                if let Some(next) = next {
-                    pending.proposed = true;
-                    (next, outcome)
-                } else {
-                    let is_rash = if matches!(outcome, Outcome::Refused(_)) {
-                        !self.keeps(Mechanism::RefusalAccepted)
-                    } else {
-                        !self.keeps(Rule::UnchangedChosen)
-                    };
-                    // Another gateway may still build on an earlier attempt's proposal, until a
-                    // quorum accepts this ballot.
-                    let is_open = pending.proposed && self.keeps(Mechanism::RefusalOfAll);
-                    // A tombstone cannot be purged while a higher ballot is promised, so have it
-                    // accepted again under this ballot.
-                    let is_swept = newest.value.is_none() && self.timeouts.sweep.is_some();
-                    if (is_chosen && !is_open && !is_swept) || is_rash {
-                        return self.end(state, id, outcome, out);
-                    }
-                    (newest, outcome)
-                }
-            };
+            }
+        };
         let (accepted, rider, is_prepared) = (BTreeSet::new(), None, true);
         pending.phase = Phase::Accepting { ballot, accepted, content, outcome, rider, is_prepared };
         self.name_rider(state, id, out);
@@ -703,7 +699,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         state.store.put(Key::View, Row::View(view.clone()));
         state.view = view;
         out.save(state.store.clone());
-        if self.keeps(Mechanism::RiderOfView) {
+        if self.keeps(Rule::RiderOfView) {
             state.kept.clear();
         }
         std::mem::take(&mut state.groups).into_values().for_each(|group| group.end(out));
@@ -746,7 +742,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 let waits = |lane: &RequestSlot| {
                     matches!(&lane.pending, Some(Pending { phase: Phase::Waiting, .. }))
                 };
-                let goes_on = self.keeps(Mechanism::BackoffEnds);
+                let goes_on = self.keeps(Rule::BackoffEnds);
                 if goes_on && state.lanes.get(lane).is_some_and(waits) {
                     self.attempt(id, state.to_mut(), *lane, out);
                 }
@@ -797,11 +793,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         let at = position(&pending.key);
         match &pending.phase {
-            _ if !self.keeps(Mechanism::AsksAgain) => {}
-            _ if number > 0 && !self.keeps(Mechanism::AsksInEachLane) => {}
+            _ if !self.keeps(Rule::AsksAgain) => {}
+            _ if number > 0 && !self.keeps(Rule::AsksInEachLane) => {}
             Phase::Reading { votes }
                 if self.is_quorum(&state.view, at, |id| votes.contains_key(&id))
-                    && self.keeps(Mechanism::ReadsComplete) =>
+                    && self.keeps(Rule::ReadsComplete) =>
             {
                 self.attempt(gateway, state.to_mut(), number, out);
             }
@@ -858,9 +854,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         pending.attempts += 1;
         rider::take(&mut state.kept, &pending.key); // superseded by the new ballot
-        let shared = !self.keeps(Mechanism::BallotPerAttempt);
+        let shared = !self.keeps(Rule::BallotPerAttempt);
         let n = if shared { u64::from(pending.attempts) } else { n };
-        let with_incarnation = self.keeps(Mechanism::BallotIncarnation);
+        let with_incarnation = self.keeps(Rule::BallotIncarnation);
         let of_start = if with_incarnation { incarnation } else { 0 };
         let ballot = Ballot { epoch, n, gateway, incarnation: of_start };
         pending.phase = Phase::Preparing {
@@ -945,10 +941,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 
     /// Tells whether the replicas for which `has` holds are a quorum for the position `at`.
     pub fn is_quorum(&self, view: &View, at: u64, has: impl Fn(Id) -> bool) -> bool {
-        if !self.keeps(Mechanism::QuorumMajority) {
+        if !self.keeps(Rule::QuorumMajority) {
             return view.replicas(at).into_iter().any(has);
         }
-        if !self.keeps(Mechanism::QuorumJoint) {
+        if !self.keeps(Rule::QuorumJoint) {
             return mutants::is_quorum_of_new_ring(view, at, has);
         }
         view.is_quorum(at, has)

@@ -13,7 +13,8 @@ mod mutants;
 use super::place::position;
 use super::{Ballot, Listed, View};
 use crate::kv::Key;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use stateright::actor::Id;
 use std::collections::BTreeMap;
 
@@ -46,7 +47,7 @@ pub fn merge(
 ) -> Option<Found> {
     let has = |id: Id| answers.contains_key(&id);
     let is_enough = |at: u64| {
-        if !mechanisms.keeps(Mechanism::ListQuorum) {
+        if !mechanisms.keeps(Rule::ListQuorum) {
             return mutants::has_any_replica(view, at, has);
         }
         view.is_quorum(at, has)
@@ -79,7 +80,7 @@ pub fn merge(
         }
     }
     let found = newest.into_iter().filter_map(|((at, key), (_, is_live, holders))| {
-        let is_agreed = if !mechanisms.keeps(Mechanism::QuorumJoint) {
+        let is_agreed = if !mechanisms.keeps(Rule::QuorumJoint) {
             mutants::is_majority_of_old_ring(view, at, &holders)
         } else {
             view.is_quorum(at, |id| holders.contains(&id))

@@ -29,13 +29,14 @@ use super::{
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::kv;
-use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, Without, impl_keeps};
+use crate::mechanism::{Intact, Mechanisms};
 use crate::ring::msg::{
     Accept, Accepted, Behind, Belong, Compare, Compared, Copies, Fetch, Held, Outbid, Prepare,
     Promise, Read, Refuse, Rows, Scan, Sweep, Vote, Want,
 };
+use crate::rule::{Keeps, Rule, Rules, impl_keeps};
 use crate::store::Store;
-use memory::{Memory, Rule::AcceptFenced};
+use memory::Memory;
 use stateright::actor::{Command, Id, Out};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,12 +61,10 @@ pub struct Node<S, M = Intact> {
     limits: Limits,
     mechanisms: M,
     rules: Rules,
-    /// The rule of `memory` that a mutant lacks.
-    without: Option<memory::Rule>,
     store: PhantomData<S>,
 }
 
-impl_keeps!(Node<S, M>, rules);
+impl_keeps!(Node<S, M>);
 
 /// The state of a ring's replica.
 #[derive(Clone, Debug, PartialEq)]
@@ -138,13 +137,6 @@ impl<S: Store<Key, Row>> Node<S> {
     }
 }
 
-impl<S> Node<S, Without> {
-    /// Returns the mutant of this node that breaks `rule`.
-    pub fn breaking(self, rule: Rule) -> Self {
-        Node { rules: Rules::without(rule), ..self }
-    }
-}
-
 impl<S, M> Node<S, M> {
     /// Sets the feature level with which the node starts, in place of 1. A process that can run
     /// beside earlier releases sends [`Message::Level`] instead.
@@ -159,10 +151,6 @@ impl<S, M> Node<S, M> {
 
     pub(crate) fn limited(self, limits: Limits) -> Self {
         Node { limits, ..self }
-    }
-
-    pub(crate) fn lacking(self, without: Option<memory::Rule>) -> Self {
-        Node { without, ..self }
     }
 }
 
@@ -180,7 +168,6 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             limits: Limits::default(),
             mechanisms,
             rules: Rules::default(),
-            without: None,
             store: PhantomData,
         }
     }
@@ -232,7 +219,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             sweeping: BTreeMap::new(),
             unswept: None,
             walk: RepairCursor::default(),
-            memory: Memory::start(&store, self.allows_memory(self.level), self.without),
+            memory: Memory::start(&store, self.allows_memory(self.level), self.rules),
             store,
         };
         if !state.view.is_stable() && !state.view.fetches(id).is_empty() {
@@ -378,7 +365,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// Returns a message's epoch, if the message is valid only in an epoch other than the node's.
     pub(crate) fn foreign_epoch(&self, state: &AcceptorState<S>, msg: &Message) -> Option<u64> {
         let epoch = epoch_of(msg)?;
-        (epoch != state.view.epoch && self.keeps(Mechanism::RingEpochCheck)).then_some(epoch)
+        (epoch != state.view.epoch && self.keeps(Rule::RingEpochCheck)).then_some(epoch)
     }
 
     /// Handles a message of another epoch: sends the view to a requester that is behind, or asks a
@@ -423,7 +410,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             return None;
         }
         let Register { accepted, voted, content, .. } = state.register(at, key);
-        let voted = voted || !self.keeps(Mechanism::CopyIsNoVote);
+        let voted = voted || !self.keeps(Rule::CopyIsNoVote);
         Some(KeyVote { accepted, voted, value: content.value })
     }
 
@@ -441,12 +428,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             return;
         }
         let (register, is_missing) = state.find_promised(at, &key);
-        let bound = state.memory.bound(&register, AcceptFenced);
+        let bound = state.memory.bound(&register, Rule::AcceptFenced);
         if let Some(promised) = self.outranks(bound, is_missing, ballot) {
             return out.send(src, Message::Refuse(Refuse { id: op_id, ballot, promised }));
         }
         let Register { accepted, voted, ref content, .. } = *register;
-        let voted = voted || !self.keeps(Mechanism::CopyIsNoVote);
+        let voted = voted || !self.keeps(Rule::CopyIsNoVote);
         let content = content.clone();
         if register.promised != ballot {
             let outbid = self.timeouts.keep.and(register.outbid_by(ballot));
@@ -474,7 +461,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let (register, is_missing) = state.find_promised(at, &key);
         let accepted = Message::Accepted(Accepted { id: op_id, ballot });
-        let rider = rider.filter(|_| self.keeps(Mechanism::RiderPromised));
+        let rider = rider.filter(|_| self.keeps(Rule::RiderPromised));
         let promised = register.promised.max(ballot).max(rider.unwrap_or(ballot));
         // Acknowledge a duplicate without saving. If the value was fetched from other replicas, the
         // piggybacked ballot is not yet promised, so the message is not a duplicate. (This is
@@ -482,9 +469,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if register.accepted == ballot && register.voted && register.promised == promised {
             return out.send(src, accepted);
         }
-        let higher = self.outranks(state.memory.bound(&register, AcceptFenced), is_missing, ballot);
+        let higher =
+            self.outranks(state.memory.bound(&register, Rule::AcceptFenced), is_missing, ballot);
         if let Some(promised) = higher
-            && (self.keeps(Mechanism::PromiseKept) || ballot < register.accepted)
+            && (self.keeps(Rule::PromiseKept) || ballot < register.accepted)
         {
             return out.send(src, Message::Refuse(Refuse { id: op_id, ballot, promised }));
         }
@@ -559,7 +547,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             // Ask even while being removed, since the next view might include this node again.
             Some(false) if old.has(id) || new.has(id) => Some(Report::Leave),
             None => None,
-            Some(_) => self.keeps(Mechanism::WishTakenBack).then(|| state.stays(id)),
+            Some(_) => self.keeps(Rule::WishTakenBack).then(|| state.stays(id)),
         };
         if let Some(report) = report {
             out.broadcast(coordinators, &Message::Views(coordinator::Msg::Report(report)));
@@ -577,10 +565,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         match timer {
             Timer::Sweep => self.on_sweep_timer(id, state, out),
             Timer::Repair => self.on_repair_timer(id, state, out),
-            Timer::Follow if self.keeps(Mechanism::NodesFollow) => {
+            Timer::Follow if self.keeps(Rule::NodesFollow) => {
                 self.follow(id, state, out);
             }
-            Timer::Fetch if !state.view.is_stable() && self.keeps(Mechanism::FetchesAgain) => {
+            Timer::Fetch if !state.view.is_stable() && self.keeps(Rule::FetchesAgain) => {
                 out.set_timer(Timer::Fetch, self.timeouts.fetch.clone());
                 self.fetch_on(id, state, out);
             }
@@ -602,14 +590,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     fn serves(&self, id: Id, state: &AcceptorState<S>, at: u64) -> bool {
         let is_fetching = |(upto, transfer): (&u64, &Transfer)| transfer.from <= at && at <= *upto;
         state.view.is_replica(at, id)
-            && (!self.keeps(Mechanism::FetchThenVote) || !state.transfers.iter().any(is_fetching))
+            && (!self.keeps(Rule::FetchThenVote) || !state.transfers.iter().any(is_fetching))
     }
 
     /// Returns the promised ballot that forces `ballot` to be refused, if any. A missing register
     /// also refuses the highest purged ballot itself, so that a duplicate message cannot restore a
     /// purged key.
     fn outranks(&self, promised: Ballot, is_missing: bool, ballot: Ballot) -> Option<Ballot> {
-        let with_epoch = self.keeps(Mechanism::BallotEpoch);
+        let with_epoch = self.keeps(Rule::BallotEpoch);
         let rank = |ballot: Ballot| if with_epoch { ballot } else { Ballot { epoch: 0, ..ballot } };
         let is_equal = promised == ballot && is_missing;
         (rank(promised) > rank(ballot) || is_equal).then_some(promised)

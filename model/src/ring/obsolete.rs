@@ -8,19 +8,19 @@ use super::{
 use crate::coordinator;
 use crate::coordinator::msg::Install;
 use crate::kv::{self, OpId};
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
 use crate::prune::Prune;
 use crate::ring::msg::{
     Accepted, Copies, Invoke, Opened, Promise, Refuse, Return, Rows, Scanned, Vote,
 };
+use crate::rule::{Keeps, Rule};
 use crate::session::Sessions;
 use crate::store::Store;
 use stateright::actor::Id;
 
 /// The mechanisms without which an answer to an old attempt may still affect a gateway, and so
 /// cannot be pruned.
-const ATTEMPTS: [Mechanism; 3] =
-    [Mechanism::BallotPerAttempt, Mechanism::BallotIncarnation, Mechanism::RingEpochCheck];
+const ATTEMPTS: [Rule; 3] = [Rule::BallotPerAttempt, Rule::BallotIncarnation, Rule::RingEpochCheck];
 
 impl<S: Store<Key, Row>, M: Mechanisms> Prune for Actor<S, M> {
     fn is_obsolete(&self, id: Id, state: &ActorState<S>, src: Id, msg: &Message) -> bool {
@@ -76,8 +76,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     fn is_obsolete(&self, id: Id, state: &AcceptorState<S>, src: Id, msg: &Message) -> bool {
         let epoch = state.view.epoch;
         let has = |mechanism| self.keeps(mechanism);
-        let leaves_epochs = has(Mechanism::RingEpochCheck);
-        let repairs = leaves_epochs && has(Mechanism::RepairNewer) && has(Mechanism::RepairFloor);
+        let leaves_epochs = has(Rule::RingEpochCheck);
+        let repairs = leaves_epochs && has(Rule::RepairNewer) && has(Rule::RepairFloor);
         let is_done = |key: &kv::Key, ballot: Ballot| is_stale_copy(id, state, src, key, ballot);
         match msg {
             Message::Views(coordinator::Msg::Install(Install { view })) => view.epoch <= epoch,
@@ -142,7 +142,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         msg: &Message,
         may_restart: bool,
     ) -> bool {
-        if !ATTEMPTS.iter().all(|mechanism| self.keeps(*mechanism)) {
+        if !ATTEMPTS.iter().all(|rule| self.keeps(*rule)) {
             return false;
         }
         let is_past = |id: &OpId| state.has_come_to(id);
@@ -196,9 +196,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 is_past(id) && !is_awaited && !may_raise
             }
             // A piggybacked ballot is recorded before any node promises it, and is never reused.
-            Message::Outbid(outbid) => {
-                !state.has_rider(outbid) && self.keeps(Mechanism::RiderFresh)
-            }
+            Message::Outbid(outbid) => !state.has_rider(outbid) && self.keeps(Rule::RiderFresh),
             Message::Views(coordinator::Msg::Install(Install { view })) => {
                 view.epoch <= state.view.epoch
             }

@@ -10,7 +10,8 @@ use super::node::install;
 use super::{Actor, Key, Message, Report, Ring, Row, Timer, View};
 use crate::coordinator;
 use crate::coordinator::msg::Ask;
-use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, impl_keeps};
+use crate::mechanism::{Intact, Mechanisms};
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out, model_timeout};
 use std::borrow::Cow;
@@ -28,8 +29,6 @@ pub struct Oracle<M = Intact> {
     /// The oracle's enabled protocol mechanisms. A mutant disables one of them.
     pub mechanisms: M,
 }
-
-impl_keeps!(Oracle<M>);
 
 /// The state of an oracle.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -101,7 +100,7 @@ impl<M: Mechanisms> Oracle<M> {
         let view =
             View::joint(state.view.epoch + 1, old, new).decided_by(state.view.coordinators.clone());
         let reported = state.view.newcomers().is_subset(&state.reported)
-            || !self.keeps(Mechanism::ReportsAwaited);
+            || !self.mechanisms.keeps(Rule::ReportsAwaited);
         view.may_follow(&state.view, reported, false).then_some(view)
     }
 

@@ -1,6 +1,5 @@
 //! Fits a chain's retries and state transfers to its links.
 
-use super::Rule;
 use super::backoff::Backoff;
 use super::early::{Early, bytes};
 use super::link::{Link, Network, ballot_end};
@@ -9,6 +8,7 @@ use super::shaper::{Received, Shaper};
 use crate::chain::msg::{Caught, Fetch, Redirect};
 use crate::chain::{ActorState, Key, Message, Timer, gateway, replica};
 use crate::coordinator::{self, View as _, msg::Install};
+use crate::rule::{Keeps, Rule, Rules};
 use stateright::actor::{Envelope, Id};
 use std::ops::Range;
 use std::time::Duration;
@@ -48,11 +48,11 @@ struct Source {
 }
 
 impl<R: Received<Message>> ChainShaper<R> {
-    /// Creates the state. `without` is the disabled rule of a mutant.
-    pub fn new(without: Option<Rule>) -> Self {
+    /// Creates the state.
+    pub fn new(rules: Rules) -> Self {
         ChainShaper {
             backoff: Backoff::default(),
-            early: Early::new(without),
+            early: Early::new(rules),
             source: Source::default(),
             next: None,
             installed: Duration::ZERO,
@@ -69,7 +69,7 @@ impl<R: Received<Message>> ChainShaper<R> {
         let is_needed = matches!(msg, Message::Fetch(it) if rows.on_request(&it.after, link, now))
             || matches!(msg, Message::Caught(it)
                 if changes.on_request(&it.upto.saturating_add(1), link, now));
-        is_needed || self.early.without == Some(Rule::PagesOnce)
+        is_needed || !self.early.rules.keeps(Rule::PagesOnce)
     }
 
     /// Holds a tail's `ReadAhead` for a pause, and until the link has room. It replaces any other.

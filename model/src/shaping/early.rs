@@ -4,9 +4,9 @@
 //! A learner refuses a page that is older than its commit index. So that this wastes no pages,
 //! changes wait for a page that is as new as they are.
 
-use super::Rule;
 use super::shaper::Received;
 use crate::chain::{Cursor, Key, Message, Row, Term, Transfer, replica};
+use crate::rule::{Keeps, Rule, Rules};
 use stateright::actor::Id;
 
 /// An update up to this size is cheap to resend, and is not kept.
@@ -28,12 +28,12 @@ pub(super) struct Early<R> {
     page: (u64, u64),
     /// The term and the index before the last gap that the replica was shown.
     gap: Option<(Term, u64)>,
-    pub without: Option<Rule>,
+    pub rules: Rules,
 }
 
 impl<R: Received<Message>> Early<R> {
-    pub fn new(without: Option<Rule>) -> Self {
-        Early { kept: Vec::new(), page: (0, 0), gap: None, without }
+    pub fn new(rules: Rules) -> Self {
+        Early { kept: Vec::new(), page: (0, 0), gap: None, rules }
     }
 
     /// Returns a message for the replica, drops it, or keeps it.
@@ -91,7 +91,7 @@ impl<R: Received<Message>> Early<R> {
                 cursor(state, it.since).is_some()
                     && it.from == state.committed + 1
                     && (it.since, state.committed + it.changes.len() as u64) > self.page
-                    && self.without != Some(Rule::ChangesWait)
+                    && self.rules.keeps(Rule::ChangesWait)
             }
             _ => false,
         }

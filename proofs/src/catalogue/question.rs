@@ -67,7 +67,7 @@ impl Entry {
         question: Q,
     ) -> Q::Answer {
         let lacks: Lack = lacks.into();
-        let mechanisms = lacks.mechanisms;
+        let mechanisms = lacks.mechanisms();
         macro_rules! model_of {
             ($setup:expr) => {
                 model_of!($setup.model(mechanisms, pruning), $setup.fair(mechanisms))

@@ -19,7 +19,8 @@ use crate::history::{Decisions, History, Recorder};
 use crate::machine::INTACT;
 use crate::refinement::Mapping;
 use chainring_model::chain::Message;
-use chainring_model::{Mechanism, Mechanisms, Without};
+use chainring_model::internal::{Keeps, Rule};
+use chainring_model::{Mechanism, Without};
 use stateright::Property;
 use stateright::actor::{Envelope, Id};
 
@@ -79,7 +80,7 @@ impl Setup {
             model = model.hearing_late();
         }
         if self.disks_lost {
-            model = model.losing_disks(!mechanisms.has(Mechanism::StoreRequired));
+            model = model.losing_disks(!mechanisms.keeps(Rule::StoreRequired));
         }
         if self.voted {
             model = model.last_to_start(self.view().coordinators[1]);

@@ -12,14 +12,15 @@ use crate::never_explored;
 use crate::simulate::clients::{OperationMix, uncontended_key};
 use crate::simulate::dice::SeededRng;
 use crate::simulate::scene::{Counters, Link, Role, SimState, Subject};
+use chainring_model::Without;
 use chainring_model::chain::msg::{Invoke, Opened, Reply, Resumed, Return};
 use chainring_model::chain::{
     ActorState, Gateway, Message, Nested, Reads, Replica, Script, Timeouts, View,
 };
 use chainring_model::coordinator::Coordinator;
+use chainring_model::internal::{Keeps, Rule};
 use chainring_model::kv::{Key, Op, Outcome};
 use chainring_model::shipped::ChainActors;
-use chainring_model::{Mechanism, Mechanisms, Without};
 use stateright::actor::{Envelope, Id};
 use stateright::{Model, Property};
 use std::borrow::Cow;
@@ -315,7 +316,7 @@ impl Subject for Simulated {
     }
 
     fn renewed(&self, id: Id) -> Option<ProofStore> {
-        let mistaken = !self.mechanisms.has(Mechanism::StoreRequired);
+        let mistaken = !self.mechanisms.keeps(Rule::StoreRequired);
         mistaken.then(|| self.stores[usize::from(id)].clone()).flatten()
     }
 

@@ -11,12 +11,13 @@ mod reports;
 mod timers;
 
 use crate::sorted::VecMap;
-use chainring_model::busy::{Heard, INTERVAL, Observation, Policy, Rule, Sender};
+use chainring_model::busy::{Heard, INTERVAL, Observation, Sender};
 use chainring_model::chain::msg::Invoke;
 use chainring_model::chain::{Actor, ActorState, Gateway, Key, Message, Nested, Reads};
 use chainring_model::chain::{Replica, Row, Timeouts, Timer, View};
 use chainring_model::coordinator::Coordinator;
-use chainring_model::internal::granting_alone;
+use chainring_model::internal::Mutable;
+use chainring_model::internal::{BusyPolicy, Rule};
 use chainring_model::kv::{Op, OpId, Outcome};
 use chainring_model::{Without, shipped::ChainActors, store::MapStore};
 use stateright::actor::{Actor as _, Command, Id, Out};
@@ -142,13 +143,6 @@ impl World {
     }
 }
 
-type OfChain = Coordinator<View, Nested<Disk>, Without>;
-
-/// Returns the coordinator of the mutant that lacks this rule.
-fn lacking(coordinator: OfChain, rule: Option<Rule>) -> OfChain {
-    if rule == Some(Rule::ReportedIsIgnored) { granting_alone(coordinator) } else { coordinator }
-}
-
 struct System {
     actors: Vec<(Actor<Disk, Without>, Disk)>,
     bound: Duration,
@@ -166,14 +160,14 @@ impl System {
         Gateway::init(&mut of_gateway);
         let mut actors = vec![(Actor::Replica(build.replica()), of_replica); 2];
         let coordinator = build.coordinator(vec![GATEWAY.into()], None, 1);
-        let coordinator = lacking(coordinator, without);
+        let coordinator = coordinator.keeping(without.into());
         actors.push((Actor::Coordinator(coordinator), of_coordinator.0));
         actors.push((Actor::Gateway(build.gateway(CLIENT.into(), None, view)), of_gateway));
         System { actors, bound, without }
     }
 
-    fn policy(&self, actor: usize) -> Policy {
-        Policy { own: actor.into(), bound: self.bound, without: self.without }
+    fn policy(&self, actor: usize) -> BusyPolicy {
+        BusyPolicy { own: actor.into(), bound: self.bound, rules: self.without.into() }
     }
 
     /// Lets an actor handle a message, or else a timer.
@@ -209,7 +203,8 @@ impl System {
     fn announce(&self, world: &mut World) {
         let is_working = world.finished.or(world.killed).is_none() && !world.is_paused(world.slow);
         let seen = Observation { now: world.now, step: world.now, ..Observation::default() };
-        let msg = Sender::default().observe(&self.policy(world.slow), seen).filter(|_| is_working);
+        let msg =
+            Sender::default().on_observation(&self.policy(world.slow), seen).filter(|_| is_working);
         let level = if world.had(Fault::OldLevel) { 1 } else { 2 };
         let is_sent = msg.clone().and_then(|msg| msg.at_level::<Message>(level)).is_some();
         let arrives = is_sent && !world.suffers(Fault::Loss, 2) || world.had(Fault::Echo);
@@ -323,14 +318,14 @@ pub(super) fn systems() -> [super::System; 4] {
             System::new(Timeouts { deadline, unheard, ..Timeouts::default() }, BOUND, without)
         },
         &[
-            ("a busy member is suspected", Rule::Suspicion, "busy is not suspected"),
-            ("a stalled coordinator suspects", Rule::OwnStall, "busy is not suspected"),
-            ("a busy suspect is removed", Rule::Proposal, "busy stays"),
-            ("a busy neighbour is reported", Rule::Silence, "busy stays"),
-            ("a deadline ignores a busy member", Rule::Deadline, "the write waits"),
-            ("a hung node stays busy", Rule::SenderBound, "hung is removed"),
-            ("a timer is postponed for ever", Rule::ReceiverBound, "echoes end"),
-            ("a busy replica keeps its lease", Rule::LeaseEnds, "no lease outside the view"),
+            ("a busy member is suspected", Rule::BusyNotSuspected, "busy is not suspected"),
+            ("a stalled coordinator suspects", Rule::OwnStallExcuses, "busy is not suspected"),
+            ("a busy suspect is removed", Rule::BusyNotRemoved, "busy stays"),
+            ("a busy neighbour is reported", Rule::BusyNotReported, "busy stays"),
+            ("a deadline ignores a busy member", Rule::BusyAwaited, "the write waits"),
+            ("a hung node stays busy", Rule::BusySenderBound, "hung is removed"),
+            ("a timer is postponed for ever", Rule::BusyReceiverBound, "echoes end"),
+            ("a busy replica keeps its lease", Rule::BusyLeaseEnds, "no lease outside the view"),
         ],
     );
     [step, faults::system(), reports::system(), timers::system()]

@@ -12,7 +12,8 @@ mod peers;
 
 use super::System;
 use crate::sorted::insertion_sort;
-use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, Rule, State, Timekeeper};
+use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, State};
+use chainring_model::internal::{ClockActor, Rule};
 use stateright::actor::{Actor, Command, Id, Out};
 use stateright::{Model, Property};
 use std::borrow::Cow;
@@ -91,7 +92,7 @@ struct Clocks {
     /// A node's state at startup.
     start: State,
     /// The actor's settings.
-    actor: Timekeeper,
+    actor: ClockActor,
 }
 
 /// Returns all sequences of `length` values.
@@ -116,7 +117,7 @@ impl Clocks {
             trips,
             drifts: &[],
             start,
-            actor: Timekeeper::default(),
+            actor: ClockActor::default(),
         }
     }
 
@@ -127,7 +128,7 @@ impl Clocks {
         let mut asker = self.actor.clone();
         asker.choose_peers(chain(own), &Vec::from_iter(others));
         let actor =
-            |of: usize, now| Timekeeper { monotonic: now, wall: now + clocks[of], ..asker.clone() };
+            |of: usize, now| ClockActor { monotonic: now, wall: now + clocks[of], ..asker.clone() };
         let (mut answers, is_right) = (Vec::new(), |of: usize| clocks[of].abs() <= ERROR);
         let mut good = usize::from(is_right(own));
         for (peer, trip) in (0..clocks.len()).filter(|peer| *peer != own).zip(trips) {
@@ -275,13 +276,13 @@ fn alike(nodes: usize) -> Clocks {
 /// Returns a model in which two of five clocks are wrong by the same amount, and any peer may be
 /// down. The quorum is three.
 fn quorum() -> Clocks {
-    let actor = Timekeeper { quorum: 3, ..Timekeeper::default() };
+    let actor = ClockActor { quorum: 3, ..ClockActor::default() };
     Clocks { actor, ..Clocks::new(5, &[0, YEAR], 2) }
 }
 
 /// Returns a model with a quorum of three out of five nodes, as in a ring. Any peer may be down.
 fn ring() -> Clocks {
-    let actor = Timekeeper { quorum: 3, ..Timekeeper::default() };
+    let actor = ClockActor { quorum: 3, ..ClockActor::default() };
     Clocks { actor, ..Clocks::new(5, &[-4000 * MS, ERROR, 80 * MS, YEAR], 1) }
 }
 
@@ -309,9 +310,9 @@ fn system(
     model: fn() -> Clocks,
     mutants: &[(&'static str, Rule, &'static str)],
 ) -> System {
-    let build = move |without| {
+    let build = move |without: Option<Rule>| {
         let mut model = model();
-        model.actor.without = without;
+        model.actor.rules = without.into();
         model
     };
     System::new(name, bounds, states, build, mutants)
@@ -325,8 +326,8 @@ pub(super) fn systems() -> Vec<System> {
             80,
             || delays(2),
             &[
-                ("an old clock reading counts", Rule::Fresh, ACCURATE),
-                ("any node trusts its own clock", Rule::Alone, ACCURATE),
+                ("an old clock reading counts", Rule::ReadingsFresh, ACCURATE),
+                ("any node trusts its own clock", Rule::OwnClockIfAlone, ACCURATE),
             ],
         ),
         system(
@@ -334,7 +335,7 @@ pub(super) fn systems() -> Vec<System> {
             "3 nodes; 1 wrong clock; drift; lost, late and stale answers",
             137,
             || delays(3),
-            &[("a clock reading takes no time", Rule::RoundTrip, ACCURATE)],
+            &[("a clock reading takes no time", Rule::RoundTripCounted, ACCURATE)],
         ),
         system(
             "clocks-restarts",
@@ -344,7 +345,7 @@ pub(super) fn systems() -> Vec<System> {
             &[
                 ("one clock is a quorum", Rule::TwoClocks, NOT_EARLY),
                 ("a first time from distant clocks", Rule::NarrowStart, NOT_EARLY),
-                ("the time ends when clocks differ", Rule::Holdover, HAS_TIME),
+                ("the time ends when clocks differ", Rule::OffsetHeld, HAS_TIME),
             ],
         ),
         system(
@@ -352,14 +353,14 @@ pub(super) fn systems() -> Vec<System> {
             "3 nodes, 2 of them followed; any clocks a year ahead, and corrected",
             450,
             corrected,
-            &[("the time never goes back", Rule::StepBack, ACCURATE)],
+            &[("the time never goes back", Rule::TimeStepsBack, ACCURATE)],
         ),
         system(
             "clocks-scattered",
             "3 nodes; 2 clocks wrong by different amounts",
             6,
             scattered,
-            &[("scattered clocks are a quorum", Rule::Spread, ACCURATE)],
+            &[("scattered clocks are a quorum", Rule::ClocksClose, ACCURATE)],
         ),
         system("clocks-four", "4 nodes that all answer; 2 clocks wrong alike", 2, || alike(4), &[]),
         system(
@@ -367,7 +368,7 @@ pub(super) fn systems() -> Vec<System> {
             "5 nodes that all answer; 2 clocks wrong alike",
             2,
             || alike(5),
-            &[("the first clocks to answer decide", Rule::Majority, ACCURATE)],
+            &[("the first clocks to answer decide", Rule::MajorityOfClocks, ACCURATE)],
         ),
         system(
             "clocks-ring",
@@ -388,14 +389,14 @@ pub(super) fn systems() -> Vec<System> {
             "1 node serves alone, and then a peer with any clock comes",
             449,
             alone,
-            &[("the time ends when a peer comes", Rule::Holdover, HAS_TIME)],
+            &[("the time ends when a peer comes", Rule::OffsetHeld, HAS_TIME)],
         ),
         system(
             "clocks-machines",
             "2 chains on 3 machines; 1 machine's clock wrong; nodes down",
             5,
             machines,
-            &[("nodes of any chain vote on the time", Rule::OneChain, ACCURATE)],
+            &[("nodes of any chain vote on the time", Rule::ClocksOfOneChain, ACCURATE)],
         ),
         adoption::system(),
         peers::system(),

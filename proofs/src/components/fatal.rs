@@ -13,7 +13,8 @@ use chainring_model::chain::msg::Invoke;
 use chainring_model::chain::{Actor, ActorState, Gateway, Key, Message, Reads, Replica, Row};
 use chainring_model::chain::{Timeouts, Timer, View};
 use chainring_model::coordinator::{self, msg::Install};
-use chainring_model::fatal::{Announcer, Named, Rule};
+use chainring_model::fatal::{Announcer, Named};
+use chainring_model::internal::Rule;
 use chainring_model::kv::{Batch, Effects, Op, OpId, Value};
 use chainring_model::machine::{Machine, Rows};
 use chainring_model::{Without, shipped::ChainActors, store::MapStore};
@@ -42,8 +43,8 @@ pub(super) fn systems() -> [System; 3] {
             2_460,
             |without| Chain { is_read: false, without },
             &[
-                ("a long command is not named", Rule::Named, ONE_NODE),
-                ("a name is not withdrawn", Rule::Withdrawn, BLAMED),
+                ("a long command is not named", Rule::CommandNamed, ONE_NODE),
+                ("a name is not withdrawn", Rule::NameWithdrawn, BLAMED),
             ],
         ),
         System::new(
@@ -157,7 +158,9 @@ impl Chain {
 
     fn announce(&self, world: &mut World, replica: usize, command: Option<u64>) {
         let announcer = world.running[replica].as_mut();
-        if let Some(msg) = announcer.and_then(|it| it.observe(command, world.now, self.without)) {
+        if let Some(msg) =
+            announcer.and_then(|it| it.on_observation(command, world.now, self.without.into()))
+        {
             world.named.on_message(replica.into(), &msg, world.now);
         }
     }
@@ -236,7 +239,8 @@ impl Model for Chain {
         match action {
             Action::Deliver(id) => {
                 let refused = Self::handled(world, id, true)?;
-                let fatal = world.named.fatal(id.into(), self.is_read, world.now, self.without);
+                let fatal =
+                    world.named.refused(id.into(), self.is_read, world.now, self.without.into());
                 let is_request = matches!(world.inboxes[id][0].2, Message::Request(_));
                 // The step executes the batch if the machine makes a difference to it.
                 let differs =

@@ -8,10 +8,11 @@ use super::System;
 use super::steps::{self, Event};
 use crate::sorted::VecMap;
 use chainring_commands::internal::cold;
+use chainring_model::Without;
+use chainring_model::internal::{Rule, mechanisms_without};
 use chainring_model::membership::{Entry, Key, Member, MemberState, Msg, Row, Status};
 use chainring_model::membership::{Timeouts, Timer};
 use chainring_model::store::{MapStore, Store};
-use chainring_model::{Mechanism, Without};
 use stateright::actor::{Command, Id, Out};
 use stateright::{Model, Property};
 use std::collections::{BTreeSet, VecDeque};
@@ -45,10 +46,10 @@ pub(super) fn system() -> System {
          off, a link fails, the ring splits, all are cut off and later one crashes, or a fifth \
          joins a table of 2 pages",
         2_756,
-        |lacks| Gossip(Without(lacks)),
+        |lacks| Gossip(mechanisms_without(lacks)),
         &[
-            ("a suspicion stands although its node lives", Mechanism::Refutation, SPARED),
-            ("the halves of a ring stay apart", Mechanism::DeadSought, RETURNS),
+            ("a suspicion stands although its node lives", Rule::Refutation, SPARED),
+            ("the halves of a ring stay apart", Rule::DeadSought, RETURNS),
         ],
     )
 }

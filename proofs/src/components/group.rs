@@ -9,15 +9,16 @@ mod shapes;
 use super::System;
 use super::steps::{self, Sent};
 use crate::sorted::{VecMap, VecSet};
-use chainring_model::internal::{GROUPS, lacking_in_reads};
+use chainring_model::internal::{GROUPS, Mutable};
+use chainring_model::internal::{Rule, mechanisms_without};
 use chainring_model::kv::{Key, Op, OpId, Outcome, Value};
-use chainring_model::ring::group::{InvokeReads, ReadKeys, ReturnReads, Rule, Votes};
+use chainring_model::ring::group::{InvokeReads, ReadKeys, ReturnReads, Votes};
 use chainring_model::ring::msg::{Accept, Copies, Invoke, Return};
 use chainring_model::ring::{self, Ballot, Content, Copied, Message, Node, RECENT, Register, Ring};
 use chainring_model::ring::{Gateway, Timeouts, Timer, View};
 use chainring_model::shipped::RingActors;
 use chainring_model::store::MapStore;
-use chainring_model::{Mechanism, Without, coordinator};
+use chainring_model::{Without, coordinator};
 use stateright::actor::Id;
 use stateright::{Model, Property};
 
@@ -34,42 +35,35 @@ const CURRENT: &str = "a group misses no value that was chosen before it began";
 type Disk = MapStore<ring::Key, ring::Row>;
 
 pub(super) fn systems() -> [System; 3] {
-    use Fault::{Gateway, Node};
     [
         System::new(
             "group",
             "3 nodes; 1 group of 2 keys, which may time out, from a replica's node or from \
              another; 1 write, 1 copy and 1 move of the ring beside it; any loss and delay",
             11_653,
-            |fault| Setup { groups: 1, fault },
+            |lacks| Setup { groups: 1, lacks },
             &[
-                ("a group adds up votes for two ballots", Gateway(Rule::OneBallot), CHOSEN),
-                ("a group trusts one replica", Gateway(Rule::Majority), CURRENT),
-                ("a group takes a ballot for a value", Gateway(Rule::ValueAwaited), CHOSEN),
-                ("a group counts copies as votes", Node(Mechanism::CopyIsNoVote), CHOSEN),
-                ("a group is answered in any epoch", Node(Mechanism::RingEpochCheck), CURRENT),
+                ("a group adds up votes for two ballots", Rule::OneBallot, CHOSEN),
+                ("a group trusts one replica", Rule::MajorityOfVotes, CURRENT),
+                ("a group takes a ballot for a value", Rule::ValueAwaited, CHOSEN),
+                ("a group counts copies as votes", Rule::CopyIsNoVote, CHOSEN),
+                ("a group is answered in any epoch", Rule::RingEpochCheck, CURRENT),
             ],
         ),
         System::new(
             "group-twice",
             "the same with 2 groups, one after the other, and without the copy and the move",
             24_246,
-            |fault| Setup { groups: 2, fault },
-            &[("a group counts answers to an earlier one", Gateway(Rule::OwnAnswers), CURRENT)],
+            |lacks| Setup { groups: 2, lacks },
+            &[("a group counts answers to an earlier one", Rule::OwnAnswers, CURRENT)],
         ),
         shapes::system(),
     ]
 }
 
-#[derive(Clone, Copy)]
-enum Fault {
-    Gateway(Rule),
-    Node(Mechanism),
-}
-
 struct Setup {
     groups: u64,
-    fault: Option<Fault>,
+    lacks: Option<Rule>,
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -169,8 +163,7 @@ impl World {
 
 impl Setup {
     fn actor(&self) -> ring::Actor<Disk, Without> {
-        let lacks = if let Some(Fault::Node(lacks)) = self.fault { Some(lacks) } else { None };
-        let actors = RingActors::new(Timeouts::default(), RECENT, Without(lacks));
+        let actors = RingActors::new(Timeouts::default(), RECENT, mechanisms_without(self.lacks));
         ring::Actor::Node(actors.node(None))
     }
 
@@ -186,10 +179,9 @@ impl Setup {
     }
 
     fn gateway(&self, own: usize) -> ring::Actor<Disk, Without> {
-        let without = if let Some(Fault::Gateway(rule)) = self.fault { Some(rule) } else { None };
         let actors = RingActors::new(Timeouts::default(), RECENT, Without(None)).at_level(GROUPS);
         let gateway = actors.gateway(vec![CLIENT.into()]).beside(own.into());
-        lacking_in_reads(ring::Actor::Gateway(gateway), without)
+        ring::Actor::Gateway(gateway.keeping(self.lacks.into()))
     }
 
     fn tell_gateway(&self, world: &mut World, src: usize, msg: Message) {

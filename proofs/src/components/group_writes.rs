@@ -9,9 +9,9 @@ use crate::ring::invariants::{self, ON_DISK};
 use crate::ring::world::DEFAULT_RECENT;
 use crate::ring::world::access::{Access, StateOf, finished};
 use crate::ring::{Client, Mortal, Planted, Setup};
+use chainring_model::internal::Rule;
 use chainring_model::internal::{Limits, promised_by_quorum};
 use chainring_model::kv::Op;
-use chainring_model::ring::MemoryRule;
 use chainring_model::ring::{ActorState, Ballot, Memory, Message, Timer};
 use chainring_model::store::Store;
 use stateright::Property;
@@ -29,7 +29,7 @@ pub(super) fn systems() -> Vec<System> {
 }
 
 fn of_memory() -> [System; 6] {
-    use MemoryRule::*;
+    use Rule::*;
     [
         System::new(
             "group-writes",
@@ -182,7 +182,7 @@ fn searched(setup: &Setup, variant: Variant) -> Model {
     properties.into_iter().fold(model, Model::property)
 }
 
-fn lacking(without: Option<MemoryRule>) -> Variant<'static> {
+fn lacking(without: Option<Rule>) -> Variant<'static> {
     Variant { without, ..Variant::default() }
 }
 
@@ -203,7 +203,7 @@ fn shares_a_proposal() -> Property<Model> {
     })
 }
 
-fn writes(without: Option<MemoryRule>) -> Model {
+fn writes(without: Option<Rule>) -> Model {
     let mut client = Client::new(0, [COUNT]);
     client.ops.push(("y".into(), COUNT));
     let setup = Setup::new([client]).planted(0..3, Planted::value(0, "1")).attempts(1);
@@ -211,13 +211,13 @@ fn writes(without: Option<MemoryRule>) -> Model {
     without_resends(searched(&setup, lacking(without))).property(shares_a_proposal())
 }
 
-fn rivals(without: Option<MemoryRule>) -> Model {
+fn rivals(without: Option<Rule>) -> Model {
     let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT])));
     let setup = Setup { nodes: 1, ring: vec![0], ..setup }.crashes(1, Mortal::Nodes).syncs();
     searched(&setup, lacking(without)).property(restarts_with_fence())
 }
 
-pub(crate) fn stop(without: Option<MemoryRule>) -> Model {
+pub(crate) fn stop(without: Option<Rule>) -> Model {
     let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
     let setup = Setup { nodes: 1, ring: vec![0], ..setup }.crashes(2, Mortal::Nodes).syncs();
     let (src, dst, msg) = (1.into(), 0.into(), Message::Stopping);
@@ -225,7 +225,7 @@ pub(crate) fn stop(without: Option<MemoryRule>) -> Model {
     without_resends(model).property(restarts_with_fence())
 }
 
-pub(crate) fn repair(without: Option<MemoryRule>) -> Model {
+pub(crate) fn repair(without: Option<Rule>) -> Model {
     let setup = Setup::new([Client::new(0, [COUNT])]).of_two().attempts(1);
     let setup = setup.planted([0], Planted::value(0, "1")).repairs([1]);
     let msg = Message::CompareNow;
@@ -233,20 +233,20 @@ pub(crate) fn repair(without: Option<MemoryRule>) -> Model {
     without_resends(searched(&setup, lacking(without)).in_flight([told]))
 }
 
-fn crash(without: Option<MemoryRule>) -> Model {
+fn crash(without: Option<Rule>) -> Model {
     let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
     let setup = setup.of_two().crashes(1, Mortal::Nodes).syncs();
     without_resends(searched(&setup, Variant { single: &[1], ..lacking(without) }))
         .property(restarts_with_fence())
 }
 
-fn purge(without: Option<MemoryRule>) -> Model {
+fn purge(without: Option<Rule>) -> Model {
     let setup = Setup::new([Client::new(0, [COUNT])]).of_two().attempts(1).sweeps();
     let setup = setup.planted([0], Planted::tombstone(1)).crashes(1, Mortal::Nodes);
     without_resends(searched(&setup, lacking(without))).property(restarts_with_fence())
 }
 
-pub(crate) fn upgrade(without: Option<MemoryRule>) -> Model {
+pub(crate) fn upgrade(without: Option<Rule>) -> Model {
     let setup = Setup::new([Client::new(0, [COUNT, COUNT]), Client::new(1, [COUNT])]).attempts(1);
     let setup = Setup { nodes: 1, ring: vec![0], ..setup }.crashes(1, Mortal::Nodes).syncs();
     let is_understood = Property::always("a gateway keeps to its level", |_, state: &Searched| {
@@ -270,7 +270,7 @@ fn downgrade(mutant: Option<()>) -> Model {
     without_resends(searched(&setup, Variant { behind, is_downgraded: true, ..lacking(None) }))
 }
 
-fn limits(without: Option<MemoryRule>) -> Model {
+fn limits(without: Option<Rule>) -> Model {
     let mut client = Client::new(0, []);
     client.ops = ["x", "y", "x", "z"].map(|key| (key.into(), COUNT)).into();
     let setup = Setup { nodes: 1, ring: vec![0], ..Setup::new([client]) };
@@ -284,13 +284,13 @@ fn limits(without: Option<MemoryRule>) -> Model {
         .property(restarts_with_fence())
 }
 
-fn large(without: Option<MemoryRule>) -> Model {
+fn large(without: Option<Rule>) -> Model {
     let setup = Setup::new([Client::new(0, [COUNT])]).attempts(2);
     let setup = setup.planted([0], Planted::value(0, "1")).planted([1, 2], Planted::value(1, "22"));
     without_resends(searched(&setup, Variant { limits: SMALL, ..lacking(without) }))
 }
 
-pub(crate) fn reads(without: Option<MemoryRule>) -> Model {
+pub(crate) fn reads(without: Option<Rule>) -> Model {
     let ops = ["x", "y"].map(|key| (key.into(), Op::Get)).into();
     let setup = Setup::new([Client { ops, ..Client::new(0, []) }]).attempts(1);
     let value = Planted::value(0, "1");
@@ -307,7 +307,7 @@ pub(crate) fn reads(without: Option<MemoryRule>) -> Model {
     })
 }
 
-fn absent(without: Option<MemoryRule>) -> Model {
+fn absent(without: Option<Rule>) -> Model {
     let ops = ["x", "y"].map(|key| (key.into(), COUNT)).into();
     let setup = Setup::new([Client { ops, ..Client::new(0, []) }]).attempts(1);
     // Only a setup with every feature awaits promises. The scope leaves the others idle.
@@ -327,7 +327,7 @@ fn absent(without: Option<MemoryRule>) -> Model {
     })
 }
 
-fn unsynced(without: Option<MemoryRule>) -> Model {
+fn unsynced(without: Option<Rule>) -> Model {
     let on_both = |gateway| {
         let ops = ["x", "y"].map(|key| (key.into(), COUNT)).into();
         Client { ops, ..Client::new(gateway, []) }
@@ -339,7 +339,7 @@ fn unsynced(without: Option<MemoryRule>) -> Model {
         .property(shares_a_proposal())
 }
 
-fn fence(without: Option<MemoryRule>) -> Model {
+fn fence(without: Option<Rule>) -> Model {
     let setup =
         Setup { nodes: 1, ring: vec![0], ..Setup::new([Client::new(0, [COUNT, COUNT, COUNT])]) };
     let setup = setup.crashes(2, Mortal::Nodes);

@@ -7,6 +7,8 @@ use super::System;
 use super::steps;
 use crate::sorted::insertion_sort;
 use chainring_commands::internal::cold;
+use chainring_model::Without;
+use chainring_model::internal::{Rule, mechanisms_without};
 use chainring_model::kv::Key;
 use chainring_model::ring::listing::{At, Page, merge};
 use chainring_model::ring::msg::{Scan, Scanned};
@@ -15,7 +17,6 @@ use chainring_model::ring::{self, Ballot, Content, Message, Node, RECENT, Regist
 use chainring_model::ring::{Timeouts, View};
 use chainring_model::shipped::RingActors;
 use chainring_model::store::MapStore;
-use chainring_model::{Mechanism, Without};
 use stateright::actor::Id;
 use stateright::{Model, Property};
 
@@ -32,8 +33,8 @@ pub(super) fn system() -> System {
         "4 nodes and 4 keys, of which 1 may be deleted; 1 node has missed the last writes; pages \
          of 1 to 3 keys, from the answers of any nodes",
         120,
-        |lacks| Listing(Without(lacks)),
-        &[("a page of a listing is made of one answer", Mechanism::ListQuorum, EXACT)],
+        |lacks| Listing(mechanisms_without(lacks)),
+        &[("a page of a listing is made of one answer", Rule::ListQuorum, EXACT)],
     )
 }
 

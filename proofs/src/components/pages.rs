@@ -12,12 +12,11 @@ use crate::sorted::VecSet;
 use chainring_model::chain::msg::Request;
 use chainring_model::chain::{Actor, ActorState, Cursor, Key, Message, Reads, Replica};
 use chainring_model::chain::{Row, Timeouts, Timer, Transfer, View, replica};
-use chainring_model::internal::shaped;
-use chainring_model::internal::{ChainShaper, READS_AHEAD, Shaper};
+use chainring_model::internal::{ChainShaper, Mutable, READS_AHEAD, Rule, Shaper, shaped};
 use chainring_model::kv::{Op, OpId, Outcome};
-use chainring_model::shaping::{self, Incoming, Link, Network};
+use chainring_model::shaping::{Incoming, Link, Network};
 use chainring_model::store::{MapStore, Store};
-use chainring_model::{Rule, Without, shipped::ChainActors, shipped::Feature};
+use chainring_model::{Without, shipped::ChainActors, shipped::Feature};
 use stateright::actor::{Envelope, Id};
 use stateright::{Model, Property};
 use std::time::Duration;
@@ -44,13 +43,9 @@ pub(super) fn systems() -> [System; 3] {
         12_413,
         |without| Copying { level: READS_AHEAD, has_older_learner: false, without },
         &[
-            ("each request builds its page again", Lack::Shaper(shaping::Rule::PagesOnce), ONCE),
-            ("a learner takes a page that is older than it", Lack::Learner, SAME),
-            (
-                "changes pass the pages that were read before",
-                Lack::Shaper(shaping::Rule::ChangesWait),
-                ENDS,
-            ),
+            ("each request builds its page again", Rule::PagesOnce, ONCE),
+            ("a learner takes a page that is older than it", Rule::PagesFresh, SAME),
+            ("changes pass the pages that were read before", Rule::ChangesWait, ENDS),
         ],
     );
     let upgrade = System::new(
@@ -60,19 +55,11 @@ pub(super) fn systems() -> [System; 3] {
         |level: Option<u32>| Copying {
             level: level.unwrap_or(READS_AHEAD - 1),
             has_older_learner: true,
-            without: Some(Lack::Learner),
+            without: Some(Rule::PagesFresh),
         },
         &[("a tail reads ahead for a learner of an earlier release", READS_AHEAD, SAME)],
     );
     [ahead, upgrade, tables::system()]
-}
-
-/// The rule that a system lacks.
-#[derive(Clone, Copy)]
-enum Lack {
-    /// The learner takes stale pages.
-    Learner,
-    Shaper(shaping::Rule),
 }
 
 struct Copying {
@@ -80,7 +67,7 @@ struct Copying {
     level: u32,
     /// Whether the learner's node holds no message back.
     has_older_learner: bool,
-    without: Option<Lack>,
+    without: Option<Rule>,
 }
 
 struct Unmeasured;
@@ -134,11 +121,10 @@ impl World {
 }
 
 impl Copying {
-    fn actor(&self, id: usize) -> Actor<Disk, Without> {
+    fn actor(&self) -> Actor<Disk, Without> {
         let build = ChainActors::new(Timeouts::default(), 1, 1 << 20, Without(None));
         let replica = shaped(build.without(Feature::LeaseWhenAlone), self.level).replica().parts(1);
-        let is_lax = id == LEARNER && matches!(self.without, Some(Lack::Learner));
-        Actor::Replica(if is_lax { replica.breaking(Rule::PagesFresh) } else { replica })
+        Actor::Replica(replica.keeping(self.without.into()))
     }
 
     fn arrive(&self, world: &mut World, (src, dst, msg): Sent<Message>) {
@@ -162,13 +148,13 @@ impl Copying {
     }
 
     fn handle(&self, world: &mut World, sent: Sent<Message>) {
-        let sent = steps::deliver(&self.actor(sent.1), &mut world.states[sent.1], sent);
+        let sent = steps::deliver(&self.actor(), &mut world.states[sent.1], sent);
         sent.into_iter().for_each(|sent| self.send(world, sent));
     }
 
     fn ask(&self, world: &mut World) {
         let learner = &mut world.states[LEARNER];
-        let sent = steps::fire(&self.actor(LEARNER), learner, LEARNER, &Timer::Learn);
+        let sent = steps::fire(&self.actor(), learner, LEARNER, &Timer::Learn);
         sent.into_iter().for_each(|sent| self.send(world, sent));
     }
 
@@ -202,11 +188,10 @@ impl Model for Copying {
             tail.put(Key::Data(key.into()), Row::Data { index: 1, value: "v".into() });
         }
         let states = [(TAIL, tail), (LEARNER, learner)];
-        let states = states.map(|(id, disk)| steps::start(&self.actor(id), id, disk));
-        let without = if let Some(Lack::Shaper(rule)) = self.without { Some(rule) } else { None };
+        let states = states.map(|(id, disk)| steps::start(&self.actor(), id, disk));
         let mut world = World {
             states,
-            shapers: [without; 2].map(ChainShaper::new),
+            shapers: [self.without.into(); 2].map(ChainShaper::new),
             to_learner: VecSet::new(),
             now: Duration::ZERO,
             has_retried: false,

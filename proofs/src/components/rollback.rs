@@ -7,9 +7,10 @@
 use super::System;
 use super::steps::{self, Event};
 use crate::sorted::VecSet;
+use chainring_model::Without;
+use chainring_model::internal::{Rule, mechanisms_without};
 use chainring_model::witness::{Ask, DiskHistory, Memory, Msg, RollbackDetector, STARTS, Start};
 use chainring_model::witness::{RollbackDetectorState, Timeouts, Timer, Verdict};
-use chainring_model::{Mechanism, Without};
 use stateright::actor::{Actor, Command, Id, Out};
 use stateright::{Model, Property};
 
@@ -27,11 +28,11 @@ pub(super) fn system() -> System {
         "1 node with a short or a full history, and 2 peers, of which 1 may have joined; 2 \
          records, 2 restarts, 1 copy of the disk; any requests lost",
         7_765,
-        |lacks| Rollback(Without(lacks)),
+        |lacks| Rollback(mechanisms_without(lacks)),
         &[
-            ("a node judges only its last start", Mechanism::StartsKept, VERDICT),
-            ("an older disk erases a peer's record", Mechanism::MarksKept, VERDICT),
-            ("a node asks its peers only once", Mechanism::WitnessesAskedAgain, ASKS),
+            ("a node judges only its last start", Rule::StartsKept, VERDICT),
+            ("an older disk erases a peer's record", Rule::MarksKept, VERDICT),
+            ("a node asks its peers only once", Rule::WitnessesAskedAgain, ASKS),
         ],
     )
 }

@@ -9,7 +9,7 @@ use super::spec_steps::{self, Refines, Taken, take};
 use chainring_model::chain::Reads;
 use chainring_model::front::queue::{self, Answer, Queue};
 use chainring_model::front::routing::Routing;
-use chainring_model::front::rules::{Rule, Rules};
+use chainring_model::internal::{Rule, Rules};
 use chainring_spec::logic::{Scope, Step};
 use chainring_spec::routes::{Chain, Command, Request, State};
 use stateright::{Model, Property};
@@ -28,7 +28,7 @@ pub(super) fn system() -> System {
         "route",
         "1 connection with 3 writes in up to 5 requests; their key moves twice between 2 chains",
         4406,
-        |rule| Setup(rule.map(Rules::without).unwrap_or_default()),
+        |rule| Setup(Rules::from(rule)),
         &[
             ("a busy connection takes a new map", Rule::MapStays, IN_ORDER),
             ("commands change queues behind a run", Rule::SwitchWaits, IN_ORDER),

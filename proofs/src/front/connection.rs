@@ -12,7 +12,7 @@ mod search;
 
 use crate::checker::erased::{self, Searchable};
 use crate::checker::run::Report;
-use chainring_model::front::rules::{Rule, Rules};
+use chainring_model::internal::{Rule, Rules};
 use events::Event;
 use kinds::Kind::{Delete, DueGet, EventualGet, Get, HugeSet, LargeGet, Pop, Push, Set};
 use search::Searched;
@@ -154,7 +154,7 @@ impl Mutant {
 
     /// Returns the steps of a shortest counterexample, or `None` if the mutant is not caught.
     pub fn counterexample(&self) -> Option<Vec<String>> {
-        let report = self.system.search_with(Rules::without(self.rule), Some(self.property()));
+        let report = self.system.search_with(Some(self.rule).into(), Some(self.property()));
         Some(report.verdict(self.property())?.trace.clone()?.steps)
     }
 }

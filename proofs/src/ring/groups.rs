@@ -10,8 +10,8 @@ use super::walk;
 use crate::checker::reduce::Pruning;
 use crate::checker::walk::Walked;
 use chainring_model::Without;
-use chainring_model::internal::{GROUPS, Limits, lacking, limited};
-use chainring_model::ring::{MemoryRule, Message};
+use chainring_model::internal::{GROUPS, Limits, Mutable, Rule, limited};
+use chainring_model::ring::Message;
 use stateright::actor::{Envelope, Id};
 
 /// Limits that a key or two cross. A content of one byte still travels in a group.
@@ -35,7 +35,7 @@ pub(crate) struct Variant<'a> {
     pub is_downgraded: bool,
     pub limits: Limits,
     /// The rule that a mutant lacks.
-    pub without: Option<MemoryRule>,
+    pub without: Option<Rule>,
 }
 
 /// Builds the model of a configuration, without properties.
@@ -45,7 +45,7 @@ pub(crate) fn model(setup: &Setup, variant: Variant) -> Model {
     let actors = setup.node_actors(Without(None), Traffic::Grouped);
     for (id, (mut actor, store)) in actors.into_iter().enumerate() {
         actor.is_downgraded = variant.is_downgraded && id < setup.nodes;
-        actor.node = match lacking(limited(actor.node, variant.limits), variant.without) {
+        actor.node = match limited(actor.node, variant.limits).keeping(variant.without.into()) {
             NodeActor::Node(it) if variant.behind.contains(&id) => NodeActor::Node(it.at_level(1)),
             NodeActor::Gateway(it) if variant.behind.contains(&id) => {
                 NodeActor::Gateway(it.at_level(1))
@@ -71,7 +71,7 @@ pub(crate) fn model(setup: &Setup, variant: Variant) -> Model {
 /// Prepares a random walk of a configuration without bounds. The configuration's own random choices
 /// also choose the variant: a fourth client, and the number of operations that a register
 /// remembers.
-pub(crate) fn walked(setup: &Setup, without: Option<MemoryRule>) -> Walked<Actor> {
+pub(crate) fn walked(setup: &Setup, without: Option<Rule>) -> Walked<Actor> {
     let upgrading = [0, 1, setup.nodes];
     let mut variant = Variant { without, ..Variant::default() };
     if setup.clients.len() > 3 {

@@ -101,7 +101,7 @@ impl AnyMutant {
     pub(crate) fn lack(&self) -> Lack {
         match &self.0 {
             Kind::Mechanism(mutant) => Some(mutant.lacks).into(),
-            Kind::Rule(breach) => breach.rule.into(),
+            Kind::Rule(breach) => Lack(Some(breach.rule.into())),
         }
     }
 }

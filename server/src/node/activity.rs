@@ -2,9 +2,10 @@
 
 use crate::mutex::lock;
 use crate::node::rivals::SharedTurns;
-use chainring_model::busy::{Heard, INTERVAL, Policy};
+use chainring_model::busy::{Heard, INTERVAL};
 use chainring_model::extension::Extension;
 use chainring_model::fatal::Named;
+use chainring_model::internal::{BusyPolicy, Rules};
 use chainring_runtime::clock::{BootClock, Clock};
 use stateright::actor::Id;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,7 +14,7 @@ use std::time::Duration;
 
 /// The state that a node's threads share about long work.
 pub(crate) struct Activity {
-    pub policy: Policy,
+    pub policy: BusyPolicy,
     /// When the turn began whose detached step is running.
     pub step: Moment,
     /// When the loop's current turn began, or its next one is due.
@@ -46,7 +47,7 @@ impl Activity {
     pub fn new(own: Id, bound: Duration) -> Arc<Self> {
         let (step, turn, backlog, is_deaf, lease_is_unknown, heard, named, has_names) =
             Default::default();
-        let policy = Policy { own, bound, without: None };
+        let policy = BusyPolicy { own, bound, rules: Rules::default() };
         Arc::new(Activity {
             policy,
             step,
@@ -107,7 +108,7 @@ impl Activity {
     #[cold]
     fn fatal_at(&self, is_read: bool, now: Duration) -> Vec<u64> {
         let named = lock(&self.named);
-        let fatal = |is_read| named.fatal(self.policy.own, is_read, now, None);
+        let fatal = |is_read| named.refused(self.policy.own, is_read, now, self.policy.rules);
         // A dead node withdraws nothing. A write heeds every name until that expires.
         self.has_names.store(!fatal(false).is_empty(), Ordering::Release);
         fatal(is_read)

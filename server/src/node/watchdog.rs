@@ -120,18 +120,21 @@ impl Watchdog {
             has_backlog: self.activity.backlog.age(now) >= INTERVAL,
             silence: peers.iter().filter_map(|(_, silence)| *silence).min().unwrap_or_default(),
         };
-        let work = self.sender.observe(policy, seen);
-        let is_deaf = self.sender.is_deaf(policy, self.lease);
+        let work = self.sender.on_observation(policy, seen);
+        let is_deaf = self.sender.hears_no_peer(policy, self.lease);
         self.activity.is_deaf.store(is_deaf, Relaxed);
         // A learner gets no grants, and a deaf member asks for none.
-        if self.sender.is_deaf(policy, self.lease / 2) {
+        if self.sender.hears_no_peer(policy, self.lease / 2) {
             self.probe.iter().for_each(|probe| probe());
         }
         // A node that is leaving its chain wants to be suspected, and no command is to blame.
         let is_leaving = self.heartbeats.is_muted();
         let command = self.inputs.scripts.command().filter(|_| !is_leaving);
         // A hung node leaves its last name standing, as a dead one does.
-        let name = self.announcer.observe(command, now, None).filter(|_| step <= policy.bound);
+        let name = self
+            .announcer
+            .on_observation(command, now, policy.rules)
+            .filter(|_| step <= policy.bound);
         work.iter().chain(&name).for_each(|msg| self.activity.on_message(policy.own, msg));
 
         let packet = |msg: Extension| msg.at_level::<witness::Msg>(self.inputs.level.get().in_use);
@@ -141,9 +144,9 @@ impl Watchdog {
         if work.is_some() || name.is_some() {
             let mut post = transport.urgent_post();
             for (peer, silence) in peers {
-                let work = work
-                    .iter()
-                    .filter(|_| silence.is_none_or(|it| !is_deaf && Sender::tells(policy, it)));
+                let work = work.iter().filter(|_| {
+                    silence.is_none_or(|it| !is_deaf && Sender::tells_peer(policy, it))
+                });
                 work.chain(&name).for_each(|packet| post.send(policy.own, peer, packet.clone()));
             }
             post.flush();

@@ -63,7 +63,7 @@ use chainring_commands::Reply;
 use chainring_commands::shard_map::{Base, ShardMap};
 use chainring_model::chain::Reads;
 use chainring_model::front::routing::Routing;
-use chainring_model::front::rules::Rules;
+use chainring_model::internal::Rules;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -14,11 +14,14 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 /// What protocols are not made of: mechanisms have mutants of their own, and which messages are
 /// obsolete the checker alone asks. `shipped.rs` has settings and `sources.rs` a list of files.
-const LEFT_OUT: [&str; 7] = [
+const LEFT_OUT: [&str; 10] = [
     "mechanism.rs",
     "mutants.rs",
     "obsolete.rs",
     "prune.rs",
+    "rule.rs",
+    "rule/table.rs",
+    "compat/rules.rs",
     "shipped.rs",
     "sources.rs",
     "tests.rs",
@@ -222,8 +225,8 @@ pub fn tracked(root: &Path) -> Result<Vec<String>, String> {
 }
 
 fn is_mutated(file: &str) -> bool {
-    let name = file.rsplit('/').next().unwrap_or(file);
-    MUTATED.iter().any(|it| file.starts_with(it)) && !LEFT_OUT.contains(&name)
+    let is_left_out = LEFT_OUT.iter().any(|name| Path::new(file).ends_with(name));
+    MUTATED.iter().any(|it| file.starts_with(it)) && !is_left_out
 }
 
 /// Declares the module `mutation` in a file, if that is the root of a mutated crate.
@@ -253,8 +256,7 @@ fn mutate(root: &Path, source: &Path, broken: &BTreeSet<String>) -> Result<Mutat
 /// The mechanisms that are named once.
 fn single<'a>(texts: impl Iterator<Item = &'a str>) -> BTreeSet<String> {
     let mut counts = BTreeMap::<_, usize>::new();
-    let after = |text: &'a str| ["Mechanism::", "Rule::"].map(|kind| text.split(kind).skip(1));
-    for named in texts.flat_map(after).flatten() {
+    for named in texts.flat_map(|text| text.split("Rule::").skip(1)) {
         let end = named.find(|it: char| !it.is_alphanumeric()).unwrap_or(named.len());
         *counts.entry(named[..end].to_string()).or_default() += 1;
     }

@@ -46,13 +46,7 @@ pub fn asked(expr: &Expr) -> Option<(String, bool)> {
         _ => return None,
     };
     match call.args.first()? {
-        Expr::Path(it)
-            if it
-                .path
-                .segments
-                .first()
-                .is_some_and(|it| it.ident == "Mechanism" || it.ident == "Rule") =>
-        {
+        Expr::Path(it) if it.path.segments.first().is_some_and(|it| it.ident == "Rule") => {
             Some((it.path.segments.last()?.ident.to_string(), true))
         }
         _ => None,

@@ -103,12 +103,12 @@ fn an_arm_that_no_model_takes_needs_a_reason() {
 /// Mutants have these.
 #[test]
 fn what_only_mutants_do_is_left_out() {
-    let text = "fn f(&self) { let it = self.keeps(Mechanism::A); \
-                if !it || !self.keeps(Mechanism::B) { \
+    let text = "fn f(&self) { let it = self.keeps(Rule::A); \
+                if !it || !self.keeps(Rule::B) { \
                 g(); } else if it && x() { h(); } }";
     assert_eq!(mutated(text).0, ["`it && x()` -> false", "`x()` -> true", "without `h();`"]);
-    let text = "fn f(&self) { if x() && self.keeps(Mechanism::Known) { return; } \
-                if self.keeps(Mechanism::Known) { g(x == 1); } }";
+    let text = "fn f(&self) { if x() && self.keeps(Rule::Known) { return; } \
+                if self.keeps(Rule::Known) { g(x == 1); } }";
     assert_eq!(mutated(text).0, ["`x()` -> true", "`x == 1` -> true", "`x == 1` -> false"]);
     assert!(
         mutated("const X: u8 = 2 + 1; #[cfg(test)] mod tests { fn f() { g(); } }").0.is_empty()
@@ -159,8 +159,8 @@ fn imports_and_declarations_do_not_change_the_code_of_a_file() {
 #[test]
 fn what_only_mutants_run_does_not_change_the_code_of_a_file() {
     for (one, other) in [
-        ("g();", "g(); if x && !self.keeps(Mechanism::A) { h(); }"),
-        ("g();", "g(); if !self.keeps(Mechanism::A) { h(); }"),
+        ("g();", "g(); if x && !self.keeps(Rule::A) { h(); }"),
+        ("g();", "g(); if !self.keeps(Rule::A) { h(); }"),
         ("g();", "g(); mutants::hook(self, &mut state.x);"),
         ("g();", "g(); match &mut x { X if !self.keeps(Rule::A) => h(), _ => {} }"),
         ("g(x && self.keeps(Rule::A));", "g(x && self.keeps(Rule::B));"),
@@ -175,16 +175,16 @@ fn what_only_mutants_run_does_not_change_the_code_of_a_file() {
 #[test]
 fn what_the_protocol_runs_or_is_mutated_changes_the_code_of_a_file() {
     for body in [
-        "if self.keeps(Mechanism::A) { g(N); }",
-        "if !self.keeps(Mechanism::A) {} else { g(N); }",
-        "if x || !self.keeps(Mechanism::A) { g(N); }",
-        "if x && self.keeps(Mechanism::A) {} else { g(N); }",
+        "if self.keeps(Rule::A) { g(N); }",
+        "if !self.keeps(Rule::A) {} else { g(N); }",
+        "if x || !self.keeps(Rule::A) { g(N); }",
+        "if x && self.keeps(Rule::A) {} else { g(N); }",
         "let mut it = false; it = x; if it { g(N); }",
         "match g(N) { X if !self.keeps(Rule::A) => h(), _ => {} }",
         "mutants::hook(state.to_mut(), N);",
         "mutants::more(N);",
         "mutants::other(N);",
-        "if !self.keeps(Mechanism::Known) { g(N + 1); }",
+        "if !self.keeps(Rule::Known) { g(N + 1); }",
     ] {
         assert_ne!(digest_of_body(body), digest_of_body(&body.replace('N', "M")), "{body}");
     }

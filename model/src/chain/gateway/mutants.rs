@@ -2,11 +2,11 @@
 //! none of this code.
 
 use super::RequestSlot;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::rule::{Keeps, Rule};
 
 /// Injects a bug: the gateway forgets that an operation was sent in an earlier view.
-pub(super) fn after_install(mechanisms: &impl Mechanisms, lane: &mut RequestSlot) {
-    if !mechanisms.keeps(Mechanism::SentRemembered) {
+pub(super) fn after_install(gateway: &impl Keeps, lane: &mut RequestSlot) {
+    if !gateway.keeps(Rule::SentRemembered) {
         lane.sent = false;
     }
 }

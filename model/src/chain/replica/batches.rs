@@ -24,7 +24,8 @@ use crate::chain::msg::{Reply, Request};
 use crate::chain::{Actor, Key, Message, Reads, Row};
 use crate::kv::{Effects, Op, Outcome, Value};
 use crate::machine::Rows;
-use crate::mechanism::{Keeps, Mechanisms, Rule};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 

@@ -9,7 +9,8 @@ use super::{Replica, State, mutants};
 use crate::chain::msg::{ScanFor, Scanned};
 use crate::chain::{Actor, Entry, Key, Message, Row};
 use crate::kv::Outcome;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::ops::Bound;
@@ -40,7 +41,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let is_full = max > 0 && keys.len() == max;
         let (after_all, upto) = (after.as_ref().filter(|_| max > 0), keys.last());
         let is_dirty = state.window.is_dirty_within(after_all, upto.filter(|_| is_full))
-            && self.keeps(Mechanism::StretchClean);
+            && self.keeps(Rule::StretchClean);
         mutants::before_listing(self, id, state, client, ticket, &keys, out);
         match self.responder(id, state, is_dirty) {
             Responder::Here => {

@@ -39,7 +39,8 @@ use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::term::Progress;
 use crate::chain::{Actor, Key, Message, Row, Timer, Window};
 use crate::kv::is_storable;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Id, Out};
@@ -90,10 +91,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         state.window = Window::default();
         (state.unheard, state.doubt) = (0, 0);
-        if !self.keeps(Mechanism::JoinsByLearning) {
+        if !self.keeps(Rule::JoinsByLearning) {
             mutants::skip_learning(state, since);
         } else if self.has_prefix(state) {
-            if self.keeps(Mechanism::LogDropped) {
+            if self.keeps(Rule::LogDropped) {
                 state.drop_log();
             }
             state.put_cursor(since, Cursor::Resuming);
@@ -111,8 +112,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let is_whole = match &state.transfer {
             None | Some(Transfer::HandedOver) => true,
             Some(Transfer::Learning { place, .. }) => {
-                matches!(place, Cursor::Done | Cursor::Resuming)
-                    || !self.keeps(Mechanism::WholePrefix)
+                matches!(place, Cursor::Done | Cursor::Resuming) || !self.keeps(Rule::WholePrefix)
             }
         };
         is_whole && self.retain_bytes > 0 && state.operation_at(state.committed).is_some()
@@ -121,7 +121,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Starts a full copy, whose first step is to delete the old data.
     fn begin_full_copy(&self, since: u64, state: &mut State<S>) {
         let mut place = Cursor::After(None);
-        if self.keeps(Mechanism::LearnerEmptied) {
+        if self.keeps(Rule::LearnerEmptied) {
             place = Cursor::Emptying;
             (state.committed, state.keys) = (0, 0);
             state.progress = Progress::since(state.progress.term, 0);
@@ -139,7 +139,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     ) {
         match state.learns(id) {
             Some((_, Cursor::Emptying)) => self.learn(id, state.to_mut(), out),
-            Some((since, place)) if self.keeps(Mechanism::LearnsAgain) => {
+            Some((since, place)) if self.keeps(Rule::LearnsAgain) => {
                 self.ask(state, since, place, out);
             }
             Some(_) | None => {}
@@ -197,7 +197,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 out.send(tail, Message::Resume(Resume { since, upto, last }));
             }
         } else if *place != Cursor::After(None) {
-            let learned = self.keeps(Mechanism::JoinsByLearning);
+            let learned = self.keeps(Rule::JoinsByLearning);
             let upto = if learned { state.committed } else { u64::MAX };
             let done = *place == Cursor::Done;
             out.send(tail, Message::Caught(Caught { since, upto, done }));
@@ -216,8 +216,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     ) {
         let Some((this, place)) = state.learns(id) else { return };
         let once = *place == Cursor::After(after.clone())
-            || !self.keeps(Mechanism::PartsOnce) && *place > Cursor::After(after.clone());
-        if since != this && self.keeps(Mechanism::RowsOfThisSince)
+            || !self.keeps(Rule::PartsOnce) && *place > Cursor::After(after.clone());
+        if since != this && self.keeps(Rule::RowsOfThisSince)
             || state.view.tail() != Some(src)
             || !once
             || *place == Cursor::Emptying
@@ -258,11 +258,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     ) {
         let Some((this, place)) = state.learns(id) else { return };
         let next = state.committed + 1;
-        let once = from == next || !self.keeps(Mechanism::ChangesOnce) && from < next;
+        let once = from == next || !self.keeps(Rule::ChangesOnce) && from < next;
         let begun = !matches!(place, Cursor::Emptying | Cursor::Resuming | Cursor::After(None))
-            || !self.keeps(Mechanism::ScanBeforeChanges);
-        let has_log = !state.window.is_empty() && self.keeps(Mechanism::LogBeforeChanges);
-        if since != this && self.keeps(Mechanism::RowsOfThisSince)
+            || !self.keeps(Rule::ScanBeforeChanges);
+        let has_log = !state.window.is_empty() && self.keeps(Rule::LogBeforeChanges);
+        if since != this && self.keeps(Rule::RowsOfThisSince)
             || state.view.tail() != Some(src)
             || !once
             || !begun
@@ -271,10 +271,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return;
         }
         let done = *place == Cursor::Done;
-        let keeps_tombstones = !done && self.keeps(Mechanism::TombstonesKept);
+        let keeps_tombstones = !done && self.keeps(Rule::TombstonesKept);
         let state = state.to_mut();
         let last = from - 1 + changes.len() as u64;
-        let whole = self.keeps(Mechanism::ChangesWhole);
+        let whole = self.keeps(Rule::ChangesWhole);
         let taken = if whole { changes.len() } else { 1 };
         for (index, change) in (from..).zip(changes).take(taken) {
             let mut own = None;
@@ -324,7 +324,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                     _ => None,
                 };
                 let here = state.index_of(&key);
-                if deleted_at.max(here) > Some(index) && self.keeps(Mechanism::RowsByAge) {
+                if deleted_at.max(here) > Some(index) && self.keeps(Rule::RowsByAge) {
                     return;
                 }
                 if here.is_none() && key.is_counted() {
@@ -353,7 +353,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                     Some(Row::Lane { incarnation, seq, .. }) => Some((incarnation, seq)),
                     _ => None,
                 };
-                if here < Some((incarnation, seq)) || !self.keeps(Mechanism::LanesByAge) {
+                if here < Some((incarnation, seq)) || !self.keeps(Rule::LanesByAge) {
                     state.store.put(key, Row::Lane { incarnation, seq, outcome });
                 }
             }
@@ -365,7 +365,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn takes_updates(&self, id: Id, state: &State<S>) -> bool {
         let learns = state.learns(id);
         learns.is_some_and(|(_, place)| {
-            *place == Cursor::Done || !self.keeps(Mechanism::RowsNotOperations)
+            *place == Cursor::Done || !self.keeps(Rule::RowsNotOperations)
         })
     }
 }

@@ -11,7 +11,8 @@ use crate::chain::term::Progress;
 use crate::chain::{Actor, Entry, Key, Message, Row, Term, Window};
 use crate::kv::{self, Batch, Op, Value};
 use crate::machine::{Order, Range, Rows};
-use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -23,7 +24,7 @@ pub(super) fn after_start<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &mut State<S>,
 ) {
-    if !replica.keeps(Mechanism::DoubtOnStart) {
+    if !replica.keeps(Rule::DoubtOnStart) {
         state.doubt = 0;
     }
 }
@@ -34,7 +35,7 @@ pub(super) fn after_install<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &mut State<S>,
 ) {
-    if !replica.keeps(Mechanism::DoubtOnInstall) {
+    if !replica.keeps(Rule::DoubtOnInstall) {
         state.doubt = 0;
     }
 }
@@ -46,7 +47,7 @@ pub(super) fn after_grant<S: Store<Key, Row>, M: Mechanisms>(
     state: &State<S>,
     out: &mut Out<Actor<S, M>>,
 ) {
-    if !replica.keeps(Mechanism::LeaseFromSending)
+    if !replica.keeps(Rule::LeaseFromSending)
         && let Some(held) = &state.lease.held
     {
         replica.set_lapse(held.slot, out);
@@ -65,10 +66,10 @@ pub(super) fn after_entering<S: Store<Key, Row>, M: Mechanisms>(
     state: &mut State<S>,
     before: Progress,
 ) {
-    if !replica.keeps(Mechanism::SaidAgain) {
+    if !replica.keeps(Rule::SaidAgain) {
         state.progress.said = state.last();
     }
-    if !replica.keeps(Mechanism::SyncedAgain) {
+    if !replica.keeps(Rule::SyncedAgain) {
         state.progress.synced = before.synced;
     }
 }
@@ -83,11 +84,11 @@ pub(super) fn after_logging<S: Store<Key, Row>, M: Mechanisms>(
     entry: &Entry,
     out: &mut Out<Actor<S, M>>,
 ) {
-    if !replica.keeps(Mechanism::TailReplies) && replica.successor(id, state).is_some() {
+    if !replica.keeps(Rule::TailReplies) && replica.successor(id, state).is_some() {
         let (id, (_, outcome)) = (entry.id, state.peek(&entry.key, &entry.op));
         out.send(id.gateway, Message::Reply(Reply { id, outcome }));
     }
-    if !replica.keeps(Mechanism::ApplyThenAcknowledge)
+    if !replica.keeps(Rule::ApplyThenAcknowledge)
         && let Some(predecessor) = replica.predecessor(id, state)
     {
         out.send(predecessor, Message::Ack(Ack { epoch: state.progress.term.epoch, index }));
@@ -116,7 +117,7 @@ pub(super) fn after_passing_on<S: Store<Key, Row>, M: Mechanisms>(
     index: u64,
     out: &mut Out<Actor<S, M>>,
 ) {
-    if !replica.keeps(Mechanism::DurableEverywhere) && replica.successor(id, state).is_none() {
+    if !replica.keeps(Rule::DurableEverywhere) && replica.successor(id, state).is_none() {
         replica.commit_log(id, state, index, out);
     }
 }
@@ -128,11 +129,11 @@ pub(super) fn before_resuming<S: Store<Key, Row>, M: Mechanisms>(
     state: &mut State<S>,
 ) {
     match &mut state.transfer {
-        Some(Transfer::HandedOver) if !replica.keeps(Mechanism::HandoverDurable) => {
+        Some(Transfer::HandedOver) if !replica.keeps(Rule::HandoverDurable) => {
             state.transfer = None;
         }
         Some(Transfer::Learning { place: place @ (Cursor::After(_) | Cursor::Done), .. })
-            if !replica.keeps(Mechanism::PlaceDurable) =>
+            if !replica.keeps(Rule::PlaceDurable) =>
         {
             *place = Cursor::After(None);
         }
@@ -153,7 +154,7 @@ pub(super) fn before_retaining<S: Store<Key, Row>, M: Mechanisms>(
     state: &mut State<S>,
     index: u64,
 ) {
-    if !replica.keeps(Mechanism::LogBeforeChanges) {
+    if !replica.keeps(Rule::LogBeforeChanges) {
         state.window.pop(index);
     }
 }

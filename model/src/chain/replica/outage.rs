@@ -28,7 +28,8 @@ use super::updates::reset_silence;
 use super::{Cursor, Replica, State};
 use crate::chain::msg::{Ack, Caught};
 use crate::chain::{Actor, Key, Message, Progress, Row, Term, Timer};
-use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -70,7 +71,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if !self.has_none_to_spare(state) {
             // Under a higher `min-copies`, the tail may have handed over with entries of unknown
             // commit status. The learner still needs those entries.
-            return upto >= state.doubt || !self.keeps(Mechanism::DoubtEndsFirst);
+            return upto >= state.doubt || !self.keeps(Rule::DoubtEndsFirst);
         }
         let (epoch, last) = (state.view.epoch, state.last());
         if upto < state.committed {

@@ -18,7 +18,8 @@ use super::{Replica, State};
 use crate::chain::msg::{Redirect, Reply, Request};
 use crate::chain::{Actor, Key, Message, Reads, Row};
 use crate::kv::Op;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 
@@ -51,8 +52,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return out.send(op_id.gateway, Message::Reply(Reply { id: op_id, outcome }));
         }
         let is_dirty = state.window.is_dirty(&key)
-            && (self.keeps(Mechanism::DirtyToAll)
-                || state.window.is_written_by(op_id.gateway, &key));
+            && (self.keeps(Rule::DirtyToAll) || state.window.is_written_by(op_id.gateway, &key));
         match self.responder(id, state, is_dirty) {
             Responder::Here => {
                 let (_, outcome) = state.peek(&key, &Op::Get);
@@ -74,7 +74,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         request: &Request,
         out: &mut Out<Actor<S, M>>,
     ) -> bool {
-        let learner = state.view.learner() == Some(id) && !self.keeps(Mechanism::LearnerSilent);
+        let learner = state.view.learner() == Some(id) && !self.keeps(Rule::LearnerSilent);
         if state.view.chain.contains(&id) || learner {
             return false;
         }
@@ -84,21 +84,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Chooses the replica for a read. `is_dirty` says whether an uncommitted entry affects it.
     pub(super) fn responder(&self, id: Id, state: &State<S>, is_dirty: bool) -> Responder {
-        let learner = state.view.learner() == Some(id) && !self.keeps(Mechanism::LearnerSilent);
+        let learner = state.view.learner() == Some(id) && !self.keeps(Rule::LearnerSilent);
         if !state.view.chain.contains(&id) && !learner {
             return Responder::Unavailable;
         }
-        if !learner && !self.may_read(state) && self.keeps(Mechanism::LeaseForReads) {
+        if !learner && !self.may_read(state) && self.keeps(Rule::LeaseForReads) {
             return Responder::Unavailable; // the lease may be renewed before the gateway retries
         }
         match state.view.tail() {
-            Some(tail) if tail != id && is_dirty && self.keeps(Mechanism::DirtyForwarded) => {
+            Some(tail) if tail != id && is_dirty && self.keeps(Rule::DirtyForwarded) => {
                 Responder::Tail(tail)
             }
             Some(_)
-                if state.has_handed_over(id)
-                    && is_dirty
-                    && self.keeps(Mechanism::HandedOverWaits) =>
+                if state.has_handed_over(id) && is_dirty && self.keeps(Rule::HandedOverWaits) =>
             {
                 Responder::Unavailable
             }

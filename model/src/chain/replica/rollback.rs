@@ -20,7 +20,8 @@
 use super::{Replica, State};
 use crate::chain::msg::{Ack, Durable, Unsure, Update};
 use crate::chain::{Actor, Key, Message, Row, Term};
-use crate::mechanism::{Keeps, Mechanisms, Rule};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 

@@ -49,7 +49,8 @@ use crate::chain::wire::READS_AHEAD;
 use crate::chain::{Actor, Key, Message, Report, Row, Timer};
 use crate::coordinator;
 use crate::kv::OpId;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -80,7 +81,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// `since`.
     fn is_transfer_source(&self, id: Id, state: &State<S>, src: Id, since: u64) -> bool {
         let this = state.view.learner == Some((src, since))
-            || !self.keeps(Mechanism::CaughtOfThisSince) && state.view.learner() == Some(src);
+            || !self.keeps(Rule::CaughtOfThisSince) && state.view.learner() == Some(src);
         this && state.view.tail() == Some(id)
     }
 
@@ -155,9 +156,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let own = state.operation_at(upto);
         let is_retained = own.is_some() && state.held.has(upto + 1, state.committed)
-            || !self.keeps(Mechanism::ResumeWithin);
+            || !self.keeps(Rule::ResumeWithin);
         let is_of_this_history =
-            own.is_none_or(|own| own == last) || !self.keeps(Mechanism::PrefixOfThisHistory);
+            own.is_none_or(|own| own == last) || !self.keeps(Rule::PrefixOfThisHistory);
         // The learner's rows may have the effects of entries that this tail is in doubt about. It
         // may apply a batch's effects to them again, but must not evaluate an operation on them.
         let may_repeat =
@@ -196,7 +197,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let lacks = state.committed.saturating_sub(upto);
         let hands_over = done
             && !state.has_handed_over(id)
-            && (!self.waits_for_head(state) || !self.keeps(Mechanism::DoubtEndsFirst))
+            && (!self.waits_for_head(state) || !self.keeps(Rule::DoubtEndsFirst))
             && lacks <= self.part_rows as u64
             && (lacks == 0 || self.is_backlog_small(state, upto + 1));
         if upto >= state.retained && self.exceeds_retention(state) || hands_over {
@@ -213,10 +214,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             }
         }
         self.await_learner(id, state, out);
-        let ready = lacks == 0 || !self.keeps(Mechanism::ReadyWhenCaughtUp);
+        let ready = lacks == 0 || !self.keeps(Rule::ReadyWhenCaughtUp);
         if lacks > 0 {
             let from = upto + 1;
-            if self.keeps(Mechanism::TrimWhenCaughtUp) {
+            if self.keeps(Rule::TrimWhenCaughtUp) {
                 self.send_changes(state, src, since, from, out);
             } else {
                 mutants::send_and_trim(self, state, src, since, from, out);
@@ -296,7 +297,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let (first, to) = (Key::Log(from), Key::Log(state.committed));
         let (first, to) = (Bound::Included(&first), Bound::Included(&to));
         let log = state.page_within(first, to, self.part_rows, self.changes_bytes);
-        if !self.keeps(Mechanism::RowsNotOperations) {
+        if !self.keeps(Rule::RowsNotOperations) {
             return mutants::send_operations(state, learner, log, out);
         }
         let (mut bytes, mut rows) = (0, 0);
@@ -352,7 +353,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         });
         let lane = self.lane(id);
         let row = state.store.get(&lane);
-        let row = row.filter(|_| self.keeps(Mechanism::LanesTransferred));
+        let row = row.filter(|_| self.keeps(Rule::LanesTransferred));
         let is_replaced = |row: &Row, at: u64| {
             matches!(row, Row::Data { index, .. } if *index > at)
                 || matches!(row, Row::Lane { incarnation, seq, .. }
@@ -368,7 +369,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let mut rows = Vec::new();
         for (first, end) in Key::copied() {
             let is_lanes = matches!(first, Key::Lane(..));
-            if after >= Some(&end) || is_lanes && !self.keeps(Mechanism::LanesTransferred) {
+            if after >= Some(&end) || is_lanes && !self.keeps(Rule::LanesTransferred) {
                 continue;
             }
             let from = after.filter(|after| **after >= first);
@@ -377,7 +378,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             let from = page.last().map_or(from, |(last, _)| Bound::Excluded(last));
             let has_more = !state.store.keys(from, Bound::Excluded(&end), 1).is_empty();
             rows.extend(page);
-            if has_more && (!is_lanes || self.keeps(Mechanism::TableWhole)) {
+            if has_more && (!is_lanes || self.keeps(Rule::TableWhole)) {
                 return (rows, false);
             }
         }

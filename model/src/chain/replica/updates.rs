@@ -44,7 +44,8 @@ use crate::chain::msg::{Ack, Durable, Missing, Reply, Unsure, Update};
 use crate::chain::term::Progress;
 use crate::chain::{Actor, Entry, Key, Message, Report, Row, Term, Timer};
 use crate::coordinator;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -62,8 +63,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         } else {
             Progress::since(self.entered(state), state.committed)
         };
-        let commits = is_head && self.keeps(Mechanism::AloneCommitsLog)
-            || state.view.tail() == Some(id) && !self.keeps(Mechanism::NewTailWaits);
+        let commits = is_head && self.keeps(Rule::AloneCommitsLog)
+            || state.view.tail() == Some(id) && !self.keeps(Rule::NewTailWaits);
         if commits && last > state.committed && self.successor(id, state).is_none() {
             self.commit_log(id, state, last, out);
         }
@@ -80,7 +81,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Returns the newest term that this replica has entered.
     fn entered(&self, state: &State<S>) -> Term {
         match state.store.get(&Key::Term) {
-            Some(Row::Term(term)) if self.keeps(Mechanism::TermRecovered) => term,
+            Some(Row::Term(term)) if self.keeps(Rule::TermRecovered) => term,
             _ => Term::default(),
         }
     }
@@ -92,13 +93,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return;
         }
         state.store.put(Key::Term, Row::Term(term));
-        if !self.keeps(Mechanism::Terms) {
+        if !self.keeps(Rule::Terms) {
             return mutants::note_term_only(state, term);
         }
-        if self.keeps(Mechanism::LostCut) {
+        if self.keeps(Rule::LostCut) {
             state.cut(term.last.saturating_add(1));
         }
-        if !self.keeps(Mechanism::SameStays) {
+        if !self.keeps(Rule::SameStays) {
             state.cut(state.committed + 1);
         }
         let before = state.progress;
@@ -121,7 +122,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             out.set_timer(Timer::Resend, self.timeouts.resend.clone());
         }
         if state.window.get(index) != Some(&entry) {
-            if self.keeps(Mechanism::RestCut) {
+            if self.keeps(Rule::RestCut) {
                 state.cut(index);
             }
             state.store.put(Key::Log(index), Row::Entry(entry.clone()));
@@ -155,15 +156,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         {
             return;
         }
-        let is_new = term > state.progress.term && self.keeps(Mechanism::Terms);
+        let is_new = term > state.progress.term && self.keeps(Rule::Terms);
         let next = if is_new { state.committed } else { state.progress.said } + 1;
         if index < next {
             // A duplicate: the last `Ack` may be lost. Acknowledge only what is committed here.
-            let own = self.keeps(Mechanism::OwnAcknowledgement);
+            let own = self.keeps(Rule::OwnAcknowledgement);
             let index = if own { state.committed } else { index };
             return out.send(src, Message::Ack(Ack { epoch, index }));
         }
-        if index > next && self.keeps(Mechanism::FifoCheck) {
+        if index > next && self.keeps(Rule::FifoCheck) {
             if state.early == 0 {
                 out.send(src, Message::Missing(Missing { epoch, next }));
             }
@@ -226,7 +227,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// its `index` does not exceed `known`.
     fn is_stale(&self, state: &State<S>, term: Term, index: u64, known: u64) -> bool {
         self.is_of_another_epoch(state, term.epoch)
-            || self.is_over(state, &term) && self.keeps(Mechanism::DurableOfTerm)
+            || self.is_over(state, &term) && self.keeps(Rule::DurableOfTerm)
             || term <= state.progress.term && index <= known
     }
 
@@ -259,15 +260,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Returns whether this replica has entered a later term than `term`.
     pub(in crate::chain) fn is_over(&self, state: &State<S>, term: &Term) -> bool {
-        *term < state.progress.term
-            && self.keeps(Mechanism::TermOrder)
-            && self.keeps(Mechanism::Terms)
+        *term < state.progress.term && self.keeps(Rule::TermOrder) && self.keeps(Rule::Terms)
     }
 
     /// Returns the highest index that is synced on every member from the head to this one.
     fn durable(&self, state: &State<S>) -> u64 {
         let Progress { said, synced, claimed, .. } = state.progress;
-        let own = if self.keeps(Mechanism::OwnSynced) { synced } else { said };
+        let own = if self.keeps(Rule::OwnSynced) { synced } else { said };
         own.min(claimed)
     }
 
@@ -389,13 +388,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let factor = 1 << state.resent.min(16);
         let Range { start, end } = self.timeouts.resend.clone();
         out.set_timer(Timer::Resend, start * factor..end * factor);
-        let asks = state.is_in_doubt() && self.keeps(Mechanism::HeadAsked);
+        let asks = state.is_in_doubt() && self.keeps(Rule::HeadAsked);
         if let Some(head) = state.view.head().filter(|head| *head != id && asks) {
             let epoch = state.view.epoch;
             out.send(head, Message::CommitQuery(Unsure { epoch }));
         }
         if let Some(successor) = successor
-            && self.keeps(Mechanism::Retransmission)
+            && self.keeps(Rule::Retransmission)
         {
             self.resend(successor, state, 0, out);
         }
@@ -442,7 +441,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Reports to the coordinators that the successor, or a learner's tail, does not answer.
     pub(super) fn report_silence(&self, state: &State<S>, out: &mut Out<Actor<S, M>>) {
-        if !self.keeps(Mechanism::SilenceReported) {
+        if !self.keeps(Rule::SilenceReported) {
             return;
         }
         let epoch = state.view.epoch;

@@ -31,7 +31,8 @@ use super::{Replica, RetainedLog, State, Transfer, mutants};
 use crate::chain::{Actor, Key, Message, Report, Row, Timer, View};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
-use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -101,7 +102,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let transfer = |view: &View| view.learner.filter(|_| view.tail() == Some(id));
         let goes_on = transfer(&view).is_some()
             && transfer(&view) == transfer(&state.view)
-            && self.keeps(Mechanism::TeachingGoesOn);
+            && self.keeps(Rule::TeachingGoesOn);
         if view.coordinators != state.view.coordinators && self.keeps(Rule::GrantsOfOneSet) {
             for slot in state.lease.forget_asked() {
                 out.cancel_timer(Timer::Lapse(slot));
@@ -152,7 +153,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Sends the uncommitted log again, since the successor may have changed.
     pub(super) fn resend_log(&self, id: Id, state: &State<S>, out: &mut Out<Actor<S, M>>) {
-        if state.window.is_empty() || !self.keeps(Mechanism::ResendOnInstall) {
+        if state.window.is_empty() || !self.keeps(Rule::ResendOnInstall) {
             return;
         }
         if let Some(successor) = self.successor(id, state) {
@@ -164,7 +165,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Ends the state transfer to a former learner: undoes the handover, and trims the retained
     /// log.
     fn end_transfer(&self, state: &mut State<S>) {
-        if state.transfer == Some(Transfer::HandedOver) && self.keeps(Mechanism::HandoverEnds) {
+        if state.transfer == Some(Transfer::HandedOver) && self.keeps(Rule::HandoverEnds) {
             state.transfer = None;
             state.store.delete(&Key::Transfer);
         }
@@ -195,7 +196,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let epoch = state.view.epoch;
         let is_member = state.view.chain.contains(&id);
         let is_out = !is_member && state.view.learner() != Some(id);
-        if !is_out || self.keeps(Mechanism::JoinsAgain) {
+        if !is_out || self.keeps(Rule::JoinsAgain) {
             out.set_timer(Timer::Heartbeat, self.timeouts.views.heartbeat.clone());
         }
         let ask = Message::Views(coordinator::Msg::Ask(Ask { epoch }));
@@ -209,8 +210,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let n = if is_member {
             self.sweep(id, state, out);
-            let (n, slot) = state.lease.ask(self.keeps(Mechanism::LapseEach));
-            if self.keeps(Mechanism::LeaseFromSending) {
+            let (n, slot) = state.lease.ask(self.keeps(Rule::LapseEach));
+            if self.keeps(Rule::LeaseFromSending) {
                 self.set_lapse(slot, out);
             }
             n
@@ -235,7 +236,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         coordinator::msg::Lease { boot, n }: coordinator::msg::Lease,
         out: &mut Out<Actor<S, M>>,
     ) {
-        if boot != state.lease.boot && self.keeps(Mechanism::BootCheck)
+        if boot != state.lease.boot && self.keeps(Rule::BootCheck)
             || !state.view.coordinators.contains(&src)
             || !state.lease.awaits(src, n)
         {
@@ -260,14 +261,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// reply is like a lost message.
     pub(super) fn may_acknowledge(&self, id: Id, state: &State<S>) -> bool {
         !self.alone_with_lease
-            || !self.keeps(Mechanism::AloneWithLease)
+            || !self.keeps(Rule::AloneWithLease)
             || !state.view.is_alone(id)
             || self.may_read(state)
     }
 
     pub(super) fn set_lapse(&self, slot: u8, out: &mut Out<Actor<S, M>>) {
         let coordinator::Timeouts { lease, grant, .. } = self.timeouts.views;
-        let lease = if self.keeps(Mechanism::LeaseShorter) { lease } else { grant };
+        let lease = if self.keeps(Rule::LeaseShorter) { lease } else { grant };
         out.set_timer(Timer::Lapse(slot), lease..lease);
     }
 }

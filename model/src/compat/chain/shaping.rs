@@ -5,6 +5,7 @@
 use super::{ChainState, Msg, without_store};
 use crate::chain::msg::Fetch;
 use crate::chain::{ActorState, Cursor, Message, Timer, Transfer};
+use crate::rule::Rules;
 use crate::shaping::chain::ChainShaper;
 use crate::shaping::shaper::Shaper;
 use crate::shaping::{Incoming, Network, Rule, Shaping};
@@ -24,7 +25,7 @@ pub struct ChainShaping {
 impl ChainShaping {
     /// Creates the state. `without` is the disabled rule of a mutant.
     pub fn new(without: Option<Rule>) -> Self {
-        ChainShaping { shaper: ChainShaper::new(without), without, replica: None }
+        ChainShaping { shaper: ChainShaper::new(Rules::lacking(without)), without, replica: None }
     }
 
     /// Returns whether a message is a learner's next page, and was read before its commit index.

@@ -7,6 +7,7 @@ use crate::release::Release;
 use crate::ring::singles::KeyStep;
 use crate::ring::wire::GROUPS;
 use crate::ring::{Actor, ActorState, Key, Memory, MemoryRule, Message, Row, Timer};
+use crate::rule::{Mutable, Rules};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -42,7 +43,9 @@ pub struct Single {
 impl<S, M> From<Grouping<S, M>> for Actor<S, M> {
     fn from(Grouping { actor, own, without }: Grouping<S, M>) -> Self {
         match actor.into_role() {
-            Actor::Node(node) => Actor::Node(node.lacking(without)),
+            Actor::Node(node) if without.is_some() => {
+                Actor::Node(node.keeping(Rules::lacking(without)))
+            }
             Actor::Gateway(gateway) => Actor::Gateway(gateway.beside(own).awaiting_only_a_quorum()),
             other => other,
         }

@@ -11,18 +11,12 @@
 
 use super::{Gateway, Pending};
 use crate::kv::{self, Op, OpId, Outcome, Refusal, Value};
-use crate::mechanism::{Keeps, Mechanisms, Rule, Rules, Without};
+use crate::mechanism::Mechanisms;
 use crate::ring::encoding::{decode_proposal, encode_proposal};
 use crate::ring::machine::{Executed, Machine};
 use crate::ring::{Content, Key, MAX_KEY_BYTES, Row};
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
-
-impl<S> Gateway<S, Without> {
-    /// Returns the mutant of this gateway that breaks a rule.
-    pub fn breaking(self, rule: Rule) -> Self {
-        Gateway { rules: Rules::without(rule), ..self }
-    }
-}
 
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Sets the state machine that executes batches. Without it, the gateway refuses all batches.

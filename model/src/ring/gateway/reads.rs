@@ -56,7 +56,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let may_ask = state.level >= GROUPS && reads.iter().all(is_read);
         let own = self.own.unwrap_or(id.gateway);
         let keys = reads.iter().map(|it| &it.key);
-        let start = || GroupRead::start(id, (&state.view, own), keys, self.lacks_in_reads);
+        let start = || GroupRead::begin(id, &state.view, own, keys, self.rules);
         let Some((count, mut requests)) = may_ask.then(start).flatten() else {
             return out.send(client, give_up(id, reads));
         };

@@ -42,9 +42,10 @@
 
 use super::{Gateway, Pending, Phase, ProposerState, in_flight, mutants};
 use crate::kv::{self, OpId};
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
 use crate::ring::msg::Outbid;
 use crate::ring::{Actor, Ballot, Content, Key, Row, Timer};
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::Out;
 use std::borrow::Cow;
@@ -71,7 +72,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// key.
     pub(super) fn write(&self, state: &mut ProposerState<S>, id: OpId, out: &mut Out<Actor<S, M>>) {
         let Some(pending) = in_flight(&mut state.lanes, &id) else { return };
-        let kept = if self.keeps(Mechanism::RiderOnce) {
+        let kept = if self.keeps(Rule::RiderOnce) {
             take(&mut state.kept, &pending.key)
         } else {
             mutants::reuse_rider(&state.kept, &pending.key)
@@ -81,14 +82,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         };
         let (next, outcome) = self.execute(pending, id, &newest);
         let Some(content) = next else {
-            if !self.keeps(Mechanism::RiderRefusesNothing) {
+            if !self.keeps(Rule::RiderRefusesNothing) {
                 return self.end(state, id, outcome, out);
             }
             return self.attempt(id.gateway, state, id.lane, out);
         };
         pending.attempts = 1;
-        pending.base = self.keeps(Mechanism::RiderBase).then_some(newest.version);
-        pending.proposed = self.keeps(Mechanism::RiderProposed);
+        pending.base = self.keeps(Rule::RiderBase).then_some(newest.version);
+        pending.proposed = self.keeps(Rule::RiderProposed);
         let (accepted, rider, is_prepared) = (BTreeSet::new(), None, false);
         pending.phase = Phase::Accepting { ballot, accepted, content, outcome, rider, is_prepared };
         self.name_rider(state, id, out);
@@ -116,11 +117,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             out.set_timer(Timer::Forget, keep..keep);
         }
         let ballot = Ballot { n: state.n + 1, ..*ballot };
-        if self.keeps(Mechanism::RiderFresh) {
+        if self.keeps(Rule::RiderFresh) {
             state.n = ballot.n;
         }
         *rider = Some(ballot);
-        let kept = if self.keeps(Mechanism::RiderQuorum) {
+        let kept = if self.keeps(Rule::RiderQuorum) {
             PiggybackedPrepare::Named(ballot)
         } else {
             mutants::promised_without_quorum(ballot, content)
@@ -135,7 +136,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let Phase::Accepting { content, rider: Some(rider), .. } = phase else { return };
         let Some(kept) = state.kept.get_mut(key) else { return };
         let PiggybackedPrepare::Named(named) = *kept else { return };
-        if named == *rider || !self.keeps(Mechanism::RiderOfContent) {
+        if named == *rider || !self.keeps(Rule::RiderOfContent) {
             *kept = PiggybackedPrepare::Promised(named, std::mem::take(content));
         }
     }

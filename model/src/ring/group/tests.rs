@@ -1,6 +1,7 @@
 //! Tests of the bounds of a group. The model `group` checks its verdicts.
 
 use super::*;
+use crate::ring::View;
 use crate::ring::{Actor, Content, MAX_KEY_BYTES, Message, Node, Register, Ring, Timeouts};
 use crate::store::MapStore;
 use crate::tests::Solo;
@@ -102,10 +103,4 @@ fn an_answer_to_a_group_of_an_earlier_start_is_ignored() {
     let mut read = start.expect("a stable view").0;
     read.on_votes(0.into(), answer(&[], 1, vec![(key, true)]).expect("an answer"), |_, _| ());
     assert!(!read.is_over());
-}
-
-#[test]
-fn a_mutant_lacks_its_own_rule_only() {
-    let rules = Rules(Some(Rule::Majority));
-    assert!(!rules.keeps(Rule::Majority) && rules.keeps(Rule::OneBallot));
 }

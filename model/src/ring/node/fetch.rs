@@ -37,12 +37,13 @@ mod plan;
 use super::{AcceptorState, Node, mutants, put};
 use crate::coordinator;
 use crate::kv;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
+use crate::mechanism::Mechanisms;
 use crate::ring::msg::{Fetch, Rows};
 use crate::ring::place::position;
 use crate::ring::{
     Actor, Ballot, Copied, Key, MAX_KEY_BYTES, Message, Register, Report, Row, Span, Transfer, View,
 };
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -74,7 +75,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let spans = state.view.fetches(id);
         for &span in &spans {
-            if !self.keeps(Mechanism::FetchEachView) && last.must_fetch(span.upto, id) {
+            if !self.keeps(Rule::FetchEachView) && last.must_fetch(span.upto, id) {
                 continue;
             }
             if !self.keeps(Rule::SurvivorsFetch) && !state.view.lost.is_empty() {
@@ -119,7 +120,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             let Some((upto, from)) = next.map(|(upto, transfer)| (*upto, transfer.from)) else {
                 return;
             };
-            if self.keeps(Mechanism::FetchForgets) {
+            if self.keeps(Rule::FetchForgets) {
                 state.forget(Span { from, upto });
             }
             let transfer = Transfer { from, begun: true, ..Transfer::default() };
@@ -192,7 +193,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let state = state.to_mut();
         let last = rows.last().map(|row| (position(&row.key), row.key.clone()));
         state.merge(src, span, after, if more { last.clone() } else { None }, rows, is_first);
-        if self.keeps(Mechanism::FloorsFetched) {
+        if self.keeps(Rule::FloorsFetched) {
             state.floors.raise(&floors);
             state.store.put(Key::Floors, Row::Floors(state.floors));
         }
@@ -229,7 +230,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// Stores the progress of a token range's transfer, or removes the transfer if it is complete.
     fn save_progress(&self, id: Id, state: &mut AcceptorState<S>, upto: u64, transfer: Transfer) {
         debug_assert!(state.view.new.replicas(upto).contains(&id), "only new replicas fetch");
-        let is_complete = if self.keeps(Mechanism::FetchMajority) {
+        let is_complete = if self.keeps(Rule::FetchMajority) {
             plan::is_complete(&state.view, upto, id, &transfer.done)
         } else {
             !transfer.done.is_empty()

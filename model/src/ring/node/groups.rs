@@ -2,12 +2,13 @@
 
 use super::{AcceptorState, Node};
 use crate::kv;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
 use crate::ring::group::{KeyPrepare, KeyPromise, PromiseKeys, ReadKeys, Votes};
 use crate::ring::msg::Accept;
 use crate::ring::packing::{Outgoing, pass_on};
 use crate::ring::place::position;
 use crate::ring::{Actor, Key, Message, Row};
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -23,7 +24,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         ReadKeys { epoch, id: group, keys }: ReadKeys,
         out: &mut Out<Actor<S, M>>,
     ) {
-        let is_current = epoch == state.view.epoch || !self.keeps(Mechanism::RingEpochCheck);
+        let is_current = epoch == state.view.epoch || !self.keeps(Rule::RingEpochCheck);
         let vote = |(key, wants_value): (kv::Key, bool)| {
             let mut vote = self.vote(id, state, &key)?;
             vote.value.take_if(|_| !wants_value);

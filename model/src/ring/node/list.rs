@@ -25,11 +25,12 @@
 
 use super::AcceptorState;
 use super::fetch::READ;
-use super::memory::Rule::CopyFenced;
-use crate::mechanism::{Keeps, Mechanisms, Rule, Rules};
+use crate::mechanism::Mechanisms;
 use crate::ring::listing::At;
 use crate::ring::msg::{Scan, Scanned};
 use crate::ring::{Actor, Ballot, Key, Listed, Message, Node, Row};
+use crate::rule::Rule::CopyFenced;
+use crate::rule::{Keeps, Rule, Rules};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::ops::Bound;

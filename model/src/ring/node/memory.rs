@@ -23,6 +23,7 @@ use crate::kv;
 use crate::mechanism::Mechanisms;
 use crate::ring::limits::Limits;
 use crate::ring::{Actor, Ballot, Floors, Key, Register, Row};
+use crate::rule::{Keeps, Rule, Rules};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -34,23 +35,6 @@ const CEILING: Key = Key::Started;
 
 /// The bytes that a promise in memory counts for, besides its key and its content.
 const OVERHEAD: usize = 256;
-
-/// A rule that a mutant can disable.
-#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
-pub enum Rule {
-    /// No ballot below the fence is promised or accepted.
-    AcceptFenced,
-    /// No tombstone below the fence is purged.
-    PurgeFenced,
-    /// No copy below the fence counts as a vote.
-    CopyFenced,
-    /// A promise waits until the disk has its ceiling.
-    CeilingSynced,
-    /// A promise waits until the disk has the register that it reports.
-    RegisterSynced,
-    /// A node that stops saves its promises before it lowers its ceiling.
-    SavedAtStop,
-}
 
 /// A node's promises in memory, and what it knows about its disk.
 #[derive(Clone, Debug, Default, Hash, PartialEq)]
@@ -66,7 +50,7 @@ pub struct Memory {
     is_stopping: bool,
     /// The saves for which a `Synced` is on its way, and the later ones.
     unsynced: [Saves; 2],
-    without: Option<Rule>,
+    rules: Rules,
 }
 
 /// The rows that some saves have changed.
@@ -104,7 +88,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let state = state.to_mut();
         state.memory.is_stopping = true;
-        if state.memory.keeps(Rule::SavedAtStop) && !state.memory.registers.is_empty() {
+        if self.keeps(Rule::SavedAtStop) && !state.memory.registers.is_empty() {
             state.save_promises(out);
         }
         if state.memory.ceiling > Some(state.memory.fence) {
@@ -205,13 +189,9 @@ impl<S: Store<Key, Row>> AcceptorState<S> {
 impl Memory {
     /// Returns the memory of a node that starts from this store. Promises stay in it if the store
     /// has a ceiling, or if that `is_allowed` already.
-    pub(super) fn start(
-        store: &impl Store<Key, Row>,
-        is_allowed: bool,
-        without: Option<Rule>,
-    ) -> Self {
+    pub(super) fn start(store: &impl Store<Key, Row>, is_allowed: bool, rules: Rules) -> Self {
         let ceiling = Self::ceiling_in(|key| store.get(key)).or(is_allowed.then(Ballot::default));
-        Memory { ceiling, fence: ceiling.unwrap_or_default(), without, ..Memory::default() }
+        Memory { ceiling, fence: ceiling.unwrap_or_default(), rules, ..Memory::default() }
     }
 
     /// Returns the ceiling in the store from which `row` reads.
@@ -236,12 +216,12 @@ impl Memory {
 
     /// Returns the highest ballot that a register may have promised, as `rule` sees it.
     pub(super) fn bound(&self, register: &Register, rule: Rule) -> Ballot {
-        if self.keeps(rule) { register.promised.max(self.fence) } else { register.promised }
+        if self.rules.keeps(rule) { register.promised.max(self.fence) } else { register.promised }
     }
 
     fn set_ceiling(&mut self, ballot: Ballot) {
         self.ceiling = Some(ballot);
-        if self.keeps(Rule::CeilingSynced) {
+        if self.rules.keeps(Rule::CeilingSynced) {
             self.note_save();
         }
     }
@@ -253,7 +233,7 @@ impl Memory {
         }
         if self.unsynced[1].positions.len() >= limits.unsynced_registers {
             self.note_save();
-        } else if self.ceiling.is_some() && self.keeps(Rule::RegisterSynced) {
+        } else if self.ceiling.is_some() && self.rules.keeps(Rule::RegisterSynced) {
             self.unsynced[1].positions.insert(at);
         }
     }
@@ -277,10 +257,6 @@ impl Memory {
 
     pub(super) fn begin_sync(&mut self) {
         self.unsynced.swap(0, 1);
-    }
-
-    fn keeps(&self, rule: Rule) -> bool {
-        self.without != Some(rule)
     }
 }
 

@@ -2,8 +2,9 @@
 //! never runs it.
 
 use super::{AcceptorState, Node, forget_promises};
-use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
+use crate::mechanism::Mechanisms;
 use crate::ring::{Actor, Ballot, Key, Row};
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::Out;
 
@@ -13,7 +14,7 @@ pub(super) fn before_start<S: Store<Key, Row>, M: Mechanisms>(
     store: &mut S,
     out: &mut Out<Actor<S, M>>,
 ) {
-    if !node.keeps(Mechanism::PromiseDurable) {
+    if !node.keeps(Rule::PromiseDurable) {
         forget_promises(store);
         out.save(store.clone());
     }
@@ -25,7 +26,7 @@ pub(super) fn before_fetching<S: Store<Key, Row>, M: Mechanisms>(
     state: &AcceptorState<S>,
     out: &mut Out<Actor<S, M>>,
 ) {
-    if !node.keeps(Mechanism::FetchThenVote) {
+    if !node.keeps(Rule::FetchThenVote) {
         node.report(state, out);
     }
 }

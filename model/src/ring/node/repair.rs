@@ -46,7 +46,7 @@
 use super::fetch::{PART_BYTES, READ};
 use super::{AcceptorState, Node, RepairCursor, put};
 use crate::kv;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::Mechanisms;
 use crate::ring::bounds::SHOWN;
 use crate::ring::encoding::SLOW_PACE;
 use crate::ring::listing::At;
@@ -55,6 +55,7 @@ use crate::ring::place::position;
 use crate::ring::{
     Actor, Ballot, Copied, Digest, Key, Listed, Message, Register, Row, Slice, Timer,
 };
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -258,7 +259,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             }
             let held = state.register(position(&key), &key);
             let promised = held.promised.max(accepted);
-            let voted = !self.keeps(Mechanism::RepairIsNoVote);
+            let voted = !self.keeps(Rule::RepairIsNoVote);
             let state = state.to_mut();
             put(&mut state.store, &key, Register { promised, accepted, voted, content });
             is_new = true;
@@ -341,12 +342,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             return false;
         }
         let accepted = state.register(at, key).accepted;
-        let is_newer = match self.keeps(Mechanism::RepairNewer) {
+        let is_newer = match self.keeps(Rule::RepairNewer) {
             true => ballot > accepted,
             false => ballot != accepted,
         };
         let is_purged = accepted == Ballot::default() && ballot <= state.floors.ballot;
-        is_newer && !(is_purged && self.keeps(Mechanism::RepairFloor))
+        is_newer && !(is_purged && self.keeps(Rule::RepairFloor))
     }
 }
 

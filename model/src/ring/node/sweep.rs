@@ -16,14 +16,15 @@
 //! page is sent. That happens as soon as most of the current page is purged, so the answers set the
 //! pace. After its last tombstone the node pauses.
 
-use super::memory::Rule::{CopyFenced, PurgeFenced};
 use super::memory::{self, Memory};
 use super::{AcceptorState, Node, mutants, put};
 use crate::kv;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
+use crate::mechanism::Mechanisms;
 use crate::ring::msg::{Held, Sweep};
 use crate::ring::place::position;
 use crate::ring::{Actor, Key, Message, Register, Row, Timer};
+use crate::rule::Rule::{CopyFenced, PurgeFenced};
+use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -175,7 +176,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let state = state.to_mut();
         let Some((_, held)) = state.sweeping.get_mut(&key) else { return };
         held.insert(src);
-        let all = !self.keeps(Mechanism::PurgeAll)
+        let all = !self.keeps(Rule::PurgeAll)
             || replicas.iter().all(|replica| *replica == id || held.contains(replica));
         let register = state.register(at, &key);
         if register.accepted != ballot {
@@ -194,8 +195,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// Returns whether this node has promised no ballot higher than the tombstone's. A purge would
     /// lose such a promise.
     fn is_settled(&self, memory: &Memory, register: &Register) -> bool {
-        memory.bound(register, PurgeFenced) == register.accepted
-            || !self.keeps(Mechanism::PurgePromise)
+        memory.bound(register, PurgeFenced) == register.accepted || !self.keeps(Rule::PurgePromise)
     }
 
     /// Deletes a tombstone, and raises the ballot and the version assumed for missing keys, so that
@@ -209,10 +209,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out: &mut Out<Actor<S, M>>,
     ) {
         mutants::before_purging(self, state);
-        if self.keeps(Mechanism::BallotFloor) {
+        if self.keeps(Rule::BallotFloor) {
             state.floors.ballot = state.floors.ballot.max(register.accepted);
         }
-        if self.keeps(Mechanism::VersionFloor) {
+        if self.keeps(Rule::VersionFloor) {
             let beyond = register.content.version + self.recent as u64;
             state.floors.version = state.floors.version.max(beyond);
         }

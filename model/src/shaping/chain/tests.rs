@@ -104,7 +104,7 @@ fn a_resend_waits_for_the_rest_of_the_chain_until_the_successor_is_silent() {
         (3, 2000, 0, None),
     ] {
         let state = replica(bytes, |it| it.unheard = unheard);
-        assert_eq!(Tested::new(None).wait(id, &state, Timer::Resend, 7), wait);
+        assert_eq!(Tested::new(Rules::default()).wait(id, &state, Timer::Resend, 7), wait);
     }
 }
 
@@ -135,7 +135,10 @@ fn a_retry_waits_for_the_whole_path_of_its_request() {
         let mut gateway = Solo::start(Actor::Gateway(gateway), 5, store);
         let invoke = Invoke { id: write(0).id, key: "k".into(), op, reads: Reads::Any };
         gateway.hears(6, Message::Invoke(invoke));
-        assert_eq!(Tested::new(None).wait(5, &gateway.state, Timer::Retry(0), 7), Some(wait));
+        assert_eq!(
+            Tested::new(Rules::default()).wait(5, &gateway.state, Timer::Retry(0), 7),
+            Some(wait)
+        );
         let ActorState::Gateway(state) = &gateway.state else { unreachable!() };
         assert_eq!(reply_time(state, 0, &Queued(ms(500))), Some(ms(behind_queue)));
     }
@@ -143,7 +146,7 @@ fn a_retry_waits_for_the_whole_path_of_its_request() {
 
 #[test]
 fn nothing_waits_after_a_new_view_and_no_lease_ever() {
-    let (mut this, state) = (Tested::new(None), learner("a", 0));
+    let (mut this, state) = (Tested::new(Rules::default()), learner("a", 0));
     assert_eq!(this.wait(3, &state, Timer::Lapse(0), 0), None);
     assert_eq!(this.postpone((3.into(), &state), Timer::Learn, ms(1)..ms(1), &LINKS, ms(1)), None);
     for (epoch, waits) in [(5, [Some(90); 2]), (6, [None, Some(90)])] {
@@ -160,7 +163,7 @@ fn a_ballot_that_has_begun_gets_three_round_trips() {
     Coordinator::init(&mut store, view().decided_by(vec![8.into(), 2.into()]));
     let actor = Actor::Coordinator(Coordinator::new(vec![], Default::default()));
     let mut this = Solo::start(actor, 8, store.0);
-    let wait = |state: &State| Tested::new(None).wait(8, state, drive, 7);
+    let wait = |state: &State| Tested::new(Rules::default()).wait(8, state, drive, 7);
     this.fires(Timer::Views(coordinator::Timer::Suspect(1.into())));
     assert_eq!(wait(&this.state), None);
     this.fires(drive);
@@ -175,7 +178,7 @@ fn a_tail_gets_no_request_for_what_is_on_its_way() {
     let tail = replica(0, |_| ());
     let caught = |upto| Message::Caught(Caught { since: 5, upto, done: false });
     for without in [None, Some(Rule::PagesOnce)] {
-        let mut this = Tested::new(without);
+        let mut this = Tested::new(without.into());
         this.sends(&changes(4, 8, 1));
         assert!(this.passes(&tail, caught(7)) && this.passes(&tail, fetch(5, "a")));
         this.sends(&changes(5, 8, 1));
@@ -190,7 +193,7 @@ fn a_tail_gets_no_request_for_what_is_on_its_way() {
 
 #[test]
 fn a_tail_reads_ahead_after_a_pause_while_the_link_has_room() {
-    let mut this = Tested::new(None);
+    let mut this = Tested::new(Rules::default());
     let tail = replica(0, |_| ());
     let next = Message::ReadAhead(Fetch { since: 5, after: Some(key("zz")) });
     for (bytes, due) in [(1 << 18, None), (0, Some(ms(102)))] {
@@ -207,7 +210,7 @@ fn a_tail_reads_ahead_after_a_pause_while_the_link_has_room() {
 
 #[test]
 fn only_the_first_copy_of_a_large_update_waits_behind_a_gap() {
-    let mut this = Tested::new(None);
+    let mut this = Tested::new(Rules::default());
     let at = |said| replica(0, |it| (it.progress.said, it.early) = (said, 9));
     assert!(this.passes(&replica(0, |it| it.view.epoch = 6), update(5, 8193)));
     assert!(this.passes(&replica(0, |it| it.progress.term.boot = 0), update(5, 8193)));
@@ -216,7 +219,7 @@ fn only_the_first_copy_of_a_large_update_waits_behind_a_gap() {
     assert_eq!(passed, [true, true, false, false, true]);
     assert!(this.released(&at(3)).is_empty() && this.released(&at(4)) == [update(5, 8193)]);
     for (bytes, kept) in [(8193, 128), (8 << 20, 2)] {
-        let (mut this, state) = (Tested::new(None), at(0));
+        let (mut this, state) = (Tested::new(Rules::default()), at(0));
         assert_eq!(
             (2..kept + 4).find(|it| this.passes(&state, update(*it, bytes))),
             Some(kept + 2)
@@ -226,7 +229,8 @@ fn only_the_first_copy_of_a_large_update_waits_behind_a_gap() {
 
 #[test]
 fn a_replica_is_shown_each_gap_once() {
-    let (mut this, at) = (Tested::new(None), |said| replica(0, |it| it.progress.said = said));
+    let (mut this, at) =
+        (Tested::new(Rules::default()), |said| replica(0, |it| it.progress.said = said));
     assert_eq!([5, 7].map(|index| this.passes(&at(3), update(index, 8193))), [true, false]);
     let next = [3, 4, 5, 5, 6, 7].map(|said| {
         let state = at(said);
@@ -238,7 +242,7 @@ fn a_replica_is_shown_each_gap_once() {
 
 #[test]
 fn a_learner_gets_pages_in_order() {
-    let mut this = Tested::new(None);
+    let mut this = Tested::new(Rules::default());
     let rows = |after| Message::Rows(page(after, 7));
     let other = Message::Rows(Rows { since: 4, ..page("c", 0) });
     let pages = [other, rows("a"), rows("b"), rows("c")];
@@ -249,7 +253,7 @@ fn a_learner_gets_pages_in_order() {
 
 #[test]
 fn changes_wait_for_a_page_that_is_as_new() {
-    let (mut this, state) = (Tested::new(None), learner("b", 7));
+    let (mut this, state) = (Tested::new(Rules::default()), learner("b", 7));
     assert!(this.passes(&state, Message::Rows(page("b", 9))));
     assert!(this.passes(&state, Message::Rows(page("a", 10))), "the learner takes no old page");
     let sent = [(6, 8, 3), (5, 7, 3), (5, 8, 2), (5, 8, 3), (5, 8, 3)];
@@ -257,5 +261,5 @@ fn changes_wait_for_a_page_that_is_as_new() {
     assert_eq!((passed, this.released(&state)), ([true, true, true, false, false], vec![]));
     assert!(this.passes(&state, Message::Rows(page("b", 10))));
     assert_eq!(this.released(&state), [changes(5, 8, 3)]);
-    assert!(Tested::new(Some(Rule::ChangesWait)).passes(&state, changes(5, 8, 3)));
+    assert!(Tested::new(Some(Rule::ChangesWait).into()).passes(&state, changes(5, 8, 3)));
 }

@@ -4,7 +4,8 @@
 
 use super::{COORDINATOR, GATEWAY, Message, System, Timeouts};
 use crate::components::{self, steps::Sent};
-use chainring_model::busy::{INTERVAL, Observation, Rule, Sender};
+use chainring_model::busy::{INTERVAL, Observation, Sender};
+use chainring_model::internal::Rule;
 use stateright::{Model, Property};
 use std::time::Duration;
 
@@ -162,15 +163,15 @@ impl Model for Faults {
         world.fault = fault.map(|it| (it, 0)).or(world.fault.map(|(it, ticks)| (it, ticks + 1)));
         world.cluster.network.extend(world.write.take_if(|_| fault.is_some()));
         let seen = world.observation();
-        let msg = world.sender.observe(policy, seen);
-        let is_deaf = world.sender.is_deaf(policy, Timeouts::default().views.lease);
+        let msg = world.sender.on_observation(policy, seen);
+        let is_deaf = world.sender.hears_no_peer(policy, Timeouts::default().views.lease);
         world.cluster.finished = (seen.step.is_zero() && seen.commit.is_none()).then_some(seen.now);
         world.cluster.cut = Vec::from_iter(is_deaf.then_some((TAIL, COORDINATOR)));
         for peer in [HEAD, COORDINATOR, GATEWAY] {
             let silence =
                 world.lasted(Fault::Deaf).or(world.lasted(Fault::Cut).filter(|_| peer == HEAD));
             world.cluster.cut.extend(silence.map(|_| (peer, TAIL)));
-            let is_told = !is_deaf && Sender::tells(policy, INTERVAL * silence.unwrap_or(0));
+            let is_told = !is_deaf && Sender::tells_peer(policy, INTERVAL * silence.unwrap_or(0));
             if let Some(msg) = msg.as_ref().filter(|_| is_told) {
                 world.cluster.heard[peer].on_message(TAIL.into(), msg, seen.now);
             }

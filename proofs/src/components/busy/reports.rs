@@ -3,8 +3,9 @@
 //! A step is a whole period, in which the node observes itself every 50 ms.
 
 use crate::components::System;
-use chainring_model::busy::{INTERVAL, Observation, Policy, Rule, Sender};
+use chainring_model::busy::{INTERVAL, Observation, Sender};
 use chainring_model::extension::Extension::{self, Backlog, Busy};
+use chainring_model::internal::{BusyPolicy, Rule};
 use stateright::{Model, Property};
 use std::time::Duration;
 
@@ -174,21 +175,26 @@ impl Model for Reports {
 
     fn next_state(&self, before: &World, (period, length): (Period, u64)) -> Option<World> {
         let mut world = World { count: before.count + 1, ..before.clone() };
-        let policy =
-            &Policy { own: 0.into(), bound: Duration::from_millis(BOUND), without: self.0 };
+        let policy = &BusyPolicy {
+            own: 0.into(),
+            bound: Duration::from_millis(BOUND),
+            rules: self.0.into(),
+        };
         for ms in (0..length).step_by(50) {
             let seen = before.observation(period, ms);
             let is_pause = matches!(period, Period::Pause | Period::PauseInCommit) && ms == 50;
             world.now += if is_pause { seen.silence } else { INTERVAL };
-            let said = world.sender.observe(policy, Observation { now: world.now, ..seen });
+            let said = world.sender.on_observation(policy, Observation { now: world.now, ..seen });
             let wrong = before.expected(period, ms).filter(|it| *it != said);
             world.broken.extend(wrong.map(|it| if it.is_some() { REPORTS } else { NO_EXCUSE }));
             // A peer that has only missed a round or two of clock messages is told.
-            if period == Period::Step && ms <= 2000 && !Sender::tells(policy, seen.silence) {
+            if period == Period::Step && ms <= 2000 && !Sender::tells_peer(policy, seen.silence) {
                 world.broken.push(REPORTS);
             }
             let is_deaf = period == Period::Silence && seen.silence >= LEASE;
-            world.broken.extend((world.sender.is_deaf(policy, LEASE) != is_deaf).then_some(DEAF));
+            world
+                .broken
+                .extend((world.sender.hears_no_peer(policy, LEASE) != is_deaf).then_some(DEAF));
         }
         world.broken.dedup();
         world.recent.push(period);

@@ -5,8 +5,9 @@
 
 use super::cases::{self, Case, Owner, Wait};
 use crate::components::System;
-use chainring_model::busy::{self, Heard, INTERVAL, Policy, Rule};
+use chainring_model::busy::{self, Heard, INTERVAL};
 use chainring_model::extension::Extension;
+use chainring_model::internal::{BusyPolicy, Rule};
 use stateright::{Model, Property};
 use std::ops::Range;
 use std::time::Duration;
@@ -34,8 +35,8 @@ pub(super) fn system() -> System {
         18_015,
         |without| Timers { cases: cases::all(), without },
         &[
-            ("a pause counts as a member's silence", Rule::OwnStall, WAITS),
-            ("echoes postpone a timer for ever", Rule::ReceiverBound, FIRES),
+            ("a pause counts as a member's silence", Rule::OwnStallExcuses, WAITS),
+            ("echoes postpone a timer for ever", Rule::BusyReceiverBound, FIRES),
         ],
     )
 }
@@ -75,8 +76,8 @@ fn time(ticks: u32) -> Duration {
 }
 
 impl Timers {
-    fn policy(&self, case: &Case) -> Policy {
-        Policy { own: case.own.into(), bound: time(BOUND), without: self.without }
+    fn policy(&self, case: &Case) -> BusyPolicy {
+        BusyPolicy { own: case.own.into(), bound: time(BOUND), rules: self.without.into() }
     }
 
     /// Decides as a node does whether the timer fires now.

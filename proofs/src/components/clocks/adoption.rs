@@ -2,9 +2,8 @@
 //! The first node's clock is wrong, and the others are exact.
 
 use crate::components::{System, steps};
-use chainring_model::clocks::{
-    ADOPTION_ERROR, Micros, Msg, PRECISION, ROUND, Rule, State, Timekeeper,
-};
+use chainring_model::clocks::{ADOPTION_ERROR, Micros, Msg, PRECISION, ROUND, State};
+use chainring_model::internal::{ClockActor, Rule};
 use stateright::actor::Id;
 use stateright::{Model, Property};
 
@@ -23,7 +22,7 @@ pub(super) fn system() -> System {
         1_396,
         Adoption,
         &[
-            ("no time is adopted", Rule::Adoption, SHARED),
+            ("no time is adopted", Rule::TimeAdopted, SHARED),
             ("a time is adopted over a slow link", Rule::AdoptionBound, ADOPTED),
             ("an adopted time is a second vote", Rule::NoSecondVote, AGREED),
         ],
@@ -53,10 +52,10 @@ enum Action {
 }
 
 impl Adoption {
-    fn actor(&self, world: &World, node: usize, monotonic: Micros) -> Timekeeper {
+    fn actor(&self, world: &World, node: usize, monotonic: Micros) -> ClockActor {
         let peers = (0..3).filter(|peer| *peer != node).map(Id::from).collect();
         let wall = monotonic + world.clocks[node];
-        Timekeeper { peers, quorum: 2, serves_alone: false, monotonic, wall, without: self.0 }
+        ClockActor { peers, quorum: 2, serves_alone: false, monotonic, wall, rules: self.0.into() }
     }
 
     fn ask(&self, world: &mut World, node: usize, peer: usize, (there, back): (Micros, Micros)) {

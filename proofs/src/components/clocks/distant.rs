@@ -7,7 +7,8 @@
 use super::{MS, PROMPT, YEAR};
 use crate::components::{System, steps};
 use crate::sorted::insertion_sort;
-use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, Rule, State, Timekeeper};
+use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, State};
+use chainring_model::internal::{ClockActor, Rule};
 use stateright::actor::{Actor, Command, Id, Out};
 use stateright::{Model, Property};
 
@@ -28,7 +29,7 @@ pub(super) fn system() -> System {
          steady, stall once, or are late 7 times in 8; 1 jump of the clock",
         8_806,
         Distant,
-        &[("a late answer counts as exact", Rule::RoundTrip, ACCURATE)],
+        &[("a late answer counts as exact", Rule::RoundTripCounted, ACCURATE)],
     )
 }
 
@@ -72,13 +73,13 @@ enum Action {
 }
 
 impl Distant {
-    fn actor(&self, world: &World, monotonic: Micros, error: Micros) -> Timekeeper {
+    fn actor(&self, world: &World, monotonic: Micros, error: Micros) -> ClockActor {
         let peers = (1..=world.peers).map(Id::from).collect();
         let wall = monotonic + error;
-        Timekeeper { peers, quorum: 2, serves_alone: false, monotonic, wall, without: self.0 }
+        ClockActor { peers, quorum: 2, serves_alone: false, monotonic, wall, rules: self.0.into() }
     }
 
-    fn begin_round(&self, world: &mut World, out: Out<Timekeeper>) {
+    fn begin_round(&self, world: &mut World, out: Out<ClockActor>) {
         let (there, back) = match world.link {
             Link::Steady(there, back) => (there, back),
             Link::Stalled => ((900 * MS - world.now).max(0), 0),

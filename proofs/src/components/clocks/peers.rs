@@ -6,7 +6,8 @@
 
 use super::MS;
 use crate::components::{System, steps};
-use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, Rule, State, Timekeeper};
+use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, State};
+use chainring_model::internal::{ClockActor, Rule};
 use stateright::actor::Id;
 use stateright::{Model, Property};
 
@@ -37,8 +38,8 @@ pub(super) fn system() -> System {
         138,
         Peers,
         &[
-            ("a node that needs its peers trusts its clock", Rule::Alone, TRUSTED),
-            ("a node without a time asks for none", Rule::Adoption, FOLLOWS),
+            ("a node that needs its peers trusts its clock", Rule::OwnClockIfAlone, TRUSTED),
+            ("a node without a time asks for none", Rule::TimeAdopted, FOLLOWS),
         ],
     )
 }
@@ -87,10 +88,15 @@ struct World {
 }
 
 impl Peers {
-    fn actor(&self, Round { role, clock, .. }: Round, monotonic: Micros) -> Timekeeper {
+    fn actor(&self, Round { role, clock, .. }: Round, monotonic: Micros) -> ClockActor {
         let (serves_alone, wall) = (role == Role::ServesAlone, monotonic + clock);
-        let mut actor =
-            Timekeeper { serves_alone, monotonic, wall, without: self.0, ..Timekeeper::default() };
+        let mut actor = ClockActor {
+            serves_alone,
+            monotonic,
+            wall,
+            rules: self.0.into(),
+            ..ClockActor::default()
+        };
         let others = [(Id::from(MATE), 1), (Id::from(STRANGER), 2)];
         let others = match role {
             Role::NoPeers => &[],

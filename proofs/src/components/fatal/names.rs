@@ -6,7 +6,8 @@
 use crate::components::System;
 use chainring_model::busy::INTERVAL;
 use chainring_model::extension::Extension;
-use chainring_model::fatal::{Announcer, Named, Rule};
+use chainring_model::fatal::{Announcer, Named};
+use chainring_model::internal::Rule;
 use stateright::{Model, Property};
 use std::time::Duration;
 
@@ -28,8 +29,8 @@ pub(super) fn system() -> System {
         680,
         Names,
         &[
-            ("a dead node has named nothing", Rule::Named, REFUSED),
-            ("a command that has ended stays named", Rule::Withdrawn, SPARED),
+            ("a dead node has named nothing", Rule::CommandNamed, REFUSED),
+            ("a command that has ended stays named", Rule::NameWithdrawn, SPARED),
         ],
     )
 }
@@ -63,7 +64,7 @@ impl Names {
     /// milliseconds passed.
     fn refused(&self, world: &World, is_read: bool, millis: u64) -> Vec<u64> {
         let now = INTERVAL * world.ticks + Duration::from_millis(millis);
-        world.heard.fatal(LISTENER.into(), is_read, now, self.0)
+        world.heard.refused(LISTENER.into(), is_read, now, self.0.into())
     }
 }
 
@@ -86,7 +87,7 @@ impl Model for Names {
         let is_long = command.is_some() && command == before.command;
         let mut world = World { ticks: before.ticks + 1, command, is_long, ..before.clone() };
         let now = INTERVAL * world.ticks;
-        let said = world.announcer.observe(command, now, self.0);
+        let said = world.announcer.on_observation(command, now, self.0.into());
         said.iter().for_each(|msg| world.own.on_message(RUNNER.into(), msg, now));
         if is_lost {
             world.losses += 1;
@@ -111,7 +112,7 @@ impl Model for Names {
                 it.known.is_none() || times.into_iter().all(has)
             }),
             always(SPARED, |model, it| {
-                let own = it.own.fatal(RUNNER.into(), false, INTERVAL * it.ticks, model.0);
+                let own = it.own.refused(RUNNER.into(), false, INTERVAL * it.ticks, model.0.into());
                 model.refused(it, false, 0).iter().all(|command| Some(*command) == it.known)
                     && model.refused(it, true, 0).is_empty()
                     && model.refused(it, false, 3_600_000).is_empty()

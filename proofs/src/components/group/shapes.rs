@@ -7,9 +7,10 @@ use super::{CHOSEN, Disk, GATEWAY, op_id, register};
 use crate::components::{System, steps};
 use crate::sorted::VecMap;
 use chainring_model::Without;
+use chainring_model::internal::Rule;
 use chainring_model::internal::{Limits, limited};
 use chainring_model::kv::{Key, Value};
-use chainring_model::ring::group::{GroupRead, Rule, Verdict, Votes};
+use chainring_model::ring::group::{GroupRead, Verdict, Votes};
 use chainring_model::ring::place::position;
 use chainring_model::ring::{self, Message, Node, RECENT, Register, Ring, Timeouts, View};
 use chainring_model::shipped::RingActors;
@@ -67,7 +68,8 @@ impl Setup {
     /// small value of the second.
     fn start(&self, view: &View, numbers: [u64; NODES], own: usize) -> Option<World> {
         let keys = keys(&view.old);
-        let (read, requests) = GroupRead::start(op_id(1), (view, own.into()), keys.iter(), self.0)?;
+        let (read, requests) =
+            GroupRead::begin(op_id(1), view, own.into(), keys.iter(), self.0.into())?;
         let node = RingActors::new(Timeouts::default(), RECENT, Without(None)).node(None);
         let limits = Limits { grouped_bytes: SMALL_BYTES, ..Limits::default() };
         let actor = limited(ring::Actor::Node(node), limits);

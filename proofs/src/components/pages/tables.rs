@@ -10,14 +10,15 @@ use crate::chain::access::ProofStore;
 use crate::components::System;
 use crate::components::steps::{self, Sent};
 use crate::sorted::VecSet;
+use chainring_model::Without;
 use chainring_model::chain::msg::Request;
 use chainring_model::chain::{Actor, ActorState, Cursor, Key, Message, Reads, Replica};
 use chainring_model::chain::{Row, Timeouts, Timer, Transfer, View, replica};
+use chainring_model::internal::{Rule, mechanisms_without};
 use chainring_model::kv::{self, Batch, Effects, Op, OpId, Outcome, Table, Value};
 use chainring_model::machine::{Machine, Rows};
 use chainring_model::shipped::{ChainActors, Feature};
 use chainring_model::store::Store;
-use chainring_model::{Mechanism, Without};
 use stateright::{Model, Property};
 
 const SAME: &str = "a learner that has caught up has every row and the count";
@@ -50,11 +51,11 @@ pub(super) fn system() -> System {
         "a learner with old rows copies 5 pages of 4 tables; 3 writes or deletes, single or in \
          batches, on up to 3 lanes and across a gateway's restart",
         35_304,
-        |lacks| Tables(Without(lacks)),
+        |lacks| Tables(mechanisms_without(lacks)),
         &[
-            ("an older page replaces a changed row", Mechanism::RowsByAge, SAME),
-            ("an older page undoes a delete", Mechanism::TombstonesKept, SAME),
-            ("an older page replaces a lane's record", Mechanism::LanesByAge, SAME),
+            ("an older page replaces a changed row", Rule::RowsByAge, SAME),
+            ("an older page undoes a delete", Rule::TombstonesKept, SAME),
+            ("an older page replaces a lane's record", Rule::LanesByAge, SAME),
         ],
     )
 }

@@ -15,7 +15,7 @@ use chainring_model::chain::msg::{Invoke, Reply, Return};
 use chainring_model::chain::{Actor, ActorState, Gateway, Message, Reads, Timeouts, Timer, View};
 use chainring_model::front::queue::{self, Answer, Queue};
 use chainring_model::front::resend::{Failure, Step, settle};
-use chainring_model::front::rules::Rules;
+use chainring_model::internal::Rules;
 use chainring_model::kv::{Batch, Op, OpId, Outcome, Refusal, Value};
 use stateright::actor::{self, Actor as _, Id, Out};
 use std::borrow::Cow;

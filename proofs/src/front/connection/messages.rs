@@ -6,7 +6,7 @@
 
 use super::events::Event;
 use chainring_model::front::delivery::{Barrier, Delivery, Member};
-use chainring_model::front::rules::Rules;
+use chainring_model::internal::Rules;
 
 pub(super) const FORBIDDEN: &[Event] =
     &[Event::MessageMissed, Event::OldMessage, Event::Unconfirmed, Event::ClosedInVain];

@@ -2,7 +2,7 @@
 
 use super::events::Event;
 use super::{Clients, commands, kinds, messages};
-use chainring_model::front::rules::Rules;
+use chainring_model::internal::Rules;
 use stateright::{Model, Property};
 
 pub(super) struct Searched {

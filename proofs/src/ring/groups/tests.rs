@@ -1,7 +1,7 @@
 use super::walked;
 use crate::ring::walk::draw;
 use crate::simulate::dice::SeededRng;
-use chainring_model::ring::MemoryRule::*;
+use chainring_model::internal::Rule::*;
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]

@@ -6,13 +6,13 @@ use crate::ring::world::ProofStore;
 use chainring_model::coordinator;
 use chainring_model::coordinator::msg::Install;
 use chainring_model::internal::singles;
+use chainring_model::internal::{Keeps, Rule};
 use chainring_model::kv::Key;
 use chainring_model::ring::msg::{
     Accept, Fetch, Prepare, Read, Refuse, Rows, Scan, Scanned, Sweep, Vote,
 };
 use chainring_model::ring::place::position;
 use chainring_model::ring::{AcceptorState, ActorState, Ballot, Floors, Message, Register, View};
-use chainring_model::{Mechanism, Mechanisms};
 
 /// The guarantees that the reduction may rely on. A mutant may break the first two.
 #[derive(Clone, Copy)]
@@ -27,18 +27,18 @@ pub(super) struct Permanence {
 
 impl Permanence {
     pub fn of(settings: &Settings) -> Self {
-        let has = |all: &[Mechanism]| all.iter().all(|it| settings.mechanisms.has(*it));
+        let has = |all: &[Rule]| all.iter().all(|it| settings.mechanisms.keeps(*it));
         let keeps_promises = has(&[
-            Mechanism::PromiseKept,
-            Mechanism::PromiseDurable,
-            Mechanism::PurgePromise,
-            Mechanism::BallotFloor,
-            Mechanism::FloorsFetched,
-            Mechanism::BallotEpoch,
+            Rule::PromiseKept,
+            Rule::PromiseDurable,
+            Rule::PurgePromise,
+            Rule::BallotFloor,
+            Rule::FloorsFetched,
+            Rule::BallotEpoch,
         ]);
         Permanence {
             promises: keeps_promises && !settings.late_refusals,
-            epochs: has(&[Mechanism::RingEpochCheck]),
+            epochs: has(&[Rule::RingEpochCheck]),
             listings: !settings.groups,
         }
     }

@@ -8,9 +8,11 @@ use crate::config::NodeConfig;
 use crate::node::protocol::{Needs, StoreOf, Traffic, Write};
 use crate::node::rivals::SharedTurns;
 use chainring_commands::{first_rows, long_string_len, trial_read};
-use chainring_model::busy::{Heard, Policy};
+use chainring_model::busy::Heard;
 use chainring_model::chain::{self, ActorState, Reads, Report, gateway, replica};
 use chainring_model::coordinator::{self, msg::Ask};
+use chainring_model::internal::BusyPolicy;
+use chainring_model::internal::Rules;
 use chainring_model::internal::{ChainShaper, Received};
 use chainring_model::kv::{Key, OpId, Table, Value};
 use chainring_runtime::driver::RequestId;
@@ -40,7 +42,7 @@ impl Traffic for ChainProtocol {
     const SERVES_BY_QUORUM: bool = false;
 
     fn shaper<R: Received<chain::Message> + Send>(_: &SharedTurns) -> ChainShaper<R> {
-        ChainShaper::new(None)
+        ChainShaper::new(Rules::default())
     }
 
     fn values(msg: &chain::Message, mut each: impl FnMut(&[u8], usize)) {
@@ -146,7 +148,7 @@ impl Traffic for ChainProtocol {
     }
 
     fn postpone(
-        policy: &Policy,
+        policy: &BusyPolicy,
         heard: &Heard,
         state: &Self::State,
         timer: Self::Timer,
@@ -164,7 +166,7 @@ impl Traffic for ChainProtocol {
             }
             _ => policy.bound,
         };
-        Policy { bound, ..*policy }.postpone_chain_timer(heard, state, timer, set)
+        BusyPolicy { bound, ..*policy }.postpone_chain_timer(heard, state, timer, set)
     }
 
     fn request(msg: &chain::Message) -> Option<RequestId> {

@@ -1,4 +1,4 @@
-//! Runs the node's [`Timekeeper`], which agrees with other nodes on the time.
+//! Runs the node's [`ClockActor`], which agrees with other nodes on the time.
 //!
 //! This module supplies the actor's inputs, carries its messages and publishes its time. The actor
 //! knows each node by its number.
@@ -15,8 +15,9 @@ use crate::node::time::{Time, monotonic};
 use crate::node::topics::{CLOCKS, Listener};
 use crate::status::NodeHealth;
 use chainring_commands::internal::cold;
-use chainring_model::clocks::{Interval, Micros, Msg, State, Timekeeper};
+use chainring_model::clocks::{Interval, Micros, Msg, State};
 use chainring_model::coordinator::View as _;
+use chainring_model::internal::ClockActor;
 use chainring_model::shaping::Network;
 use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
@@ -138,8 +139,8 @@ impl<P: Operate> Context<P> {
         self.clocks.time.micros()
     }
 
-    /// Builds the `Timekeeper` actor from the current peers, quorum size and clock readings.
-    fn timekeeper(&self) -> Timekeeper {
+    /// Builds the `ClockActor` actor from the current peers, quorum size and clock readings.
+    fn timekeeper(&self) -> ClockActor {
         let own = &self.node;
         let view = |index| self.gateway(index).and_then(ActorStatus::view);
         let (protocol, mut nodes): (_, Vec<_>) = self.with_roster(|cluster| {
@@ -171,7 +172,7 @@ impl<P: Operate> Context<P> {
         let others = nodes.iter().filter(|it| it.0 != own.id).map(|it| (id(it.0), it.2));
         let (quorum, (monotonic, wall)) = (smallest_group / 2 + 1, read_clocks(&self.dir));
         let mut actor =
-            Timekeeper { quorum, serves_alone, monotonic, wall, ..Timekeeper::default() };
+            ClockActor { quorum, serves_alone, monotonic, wall, ..ClockActor::default() };
         actor.choose_peers(own.chain, &Vec::from_iter(others));
         actor
     }

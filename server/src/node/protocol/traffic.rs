@@ -4,7 +4,8 @@
 use super::{Protocol, StoreOf};
 use crate::config::NodeConfig;
 use crate::node::rivals::SharedTurns;
-use chainring_model::busy::{Heard, Policy};
+use chainring_model::busy::Heard;
+use chainring_model::internal::BusyPolicy;
 use chainring_model::internal::{Received, Shaper};
 use chainring_model::kv::Value;
 use chainring_runtime::driver::RequestId;
@@ -96,7 +97,7 @@ pub(crate) trait Traffic: Protocol {
 
     /// Returns the time until which busy messages postpone a timer.
     fn postpone(
-        policy: &Policy,
+        policy: &BusyPolicy,
         heard: &Heard,
         state: &Self::State,
         timer: Self::Timer,

@@ -5,7 +5,8 @@ use super::RingProtocol;
 use crate::config::NodeConfig;
 use crate::node::protocol::{Needs, StoreOf, Traffic, Write};
 use crate::node::rivals::SharedTurns;
-use chainring_model::busy::{Heard, Policy};
+use chainring_model::busy::Heard;
+use chainring_model::internal::BusyPolicy;
 use chainring_model::internal::{Received, RingShaper, promised_by_quorum};
 use chainring_model::kv;
 use chainring_model::kv::Value;
@@ -128,7 +129,7 @@ impl Traffic for RingProtocol {
     }
 
     fn postpone(
-        policy: &Policy,
+        policy: &BusyPolicy,
         heard: &Heard,
         _: &Self::State,
         timer: Self::Timer,

@@ -15,7 +15,7 @@ use crate::node::protocol::Traffic;
 use crate::resp::{Failure, Run};
 use chainring_model::chain::Reads;
 use chainring_model::front::resend::{self, Step};
-use chainring_model::front::rules::Rules;
+use chainring_model::internal::Rules;
 use chainring_model::kv::{Batch, Op, Outcome, Value};
 use chainring_model::shaping::LONG;
 use futures_util::future::OptionFuture;

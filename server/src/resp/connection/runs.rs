@@ -24,7 +24,7 @@ use crate::resp::wire::Protocol;
 use chainring_commands::{Answer, Answers, Reply};
 use chainring_model::chain::Reads;
 use chainring_model::front::queue::{self, Command, Queue};
-use chainring_model::front::rules::Rules;
+use chainring_model::internal::Rules;
 use chainring_model::kv::Value;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,9 +1,9 @@
 use super::*;
-use crate::internal::lacking_in_reads;
 use crate::kv::{Op, Outcome};
 use crate::ring::gateway::groups::tests::{CLIENT, Lone, ballot, gateway, id, view};
-use crate::ring::group::{KeyVote, MAX_KEYS, Rule};
+use crate::ring::group::{KeyVote, MAX_KEYS};
 use crate::ring::{ActorState, Ring, View};
+use crate::rule::{Mutable, Rule};
 
 const GROUP: usize = 7;
 const TIMER: Timer = Timer::Resend(GROUP as u32);
@@ -173,7 +173,7 @@ fn spare_replicas_are_asked_at_once_when_the_others_have_answered_in_vain() {
 #[test]
 fn a_mutant_trusts_one_replica() {
     let mut gateway = started(0, view());
-    gateway.actor = lacking_in_reads(gateway.actor, Some(Rule::Majority));
+    gateway.actor = gateway.actor.keeping(Some(Rule::MajorityOfVotes).into());
     asked(&mut gateway, invoke(&[]));
     assert_eq!(gateway.hears(0, votes([1, 1])), answer(&[0, 1], &[], Some(&[1, 2])));
 }

@@ -305,7 +305,8 @@ fn a_refused_key_leaves_the_others_their_own_timing() {
 
 #[test]
 fn a_mutant_lacks_only_its_rule() {
-    let memory = Memory { fence: ballot(5), without: Some(Rule::PurgeFenced), ..Memory::default() };
+    let memory =
+        Memory { fence: ballot(5), rules: Some(Rule::PurgeFenced).into(), ..Memory::default() };
     let bounds = [Rule::PurgeFenced, Rule::CopyFenced].map(|it| memory.bound(&promised(1), it).n);
     assert_eq!(bounds, [1, 5]);
 }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::clocks::MARGIN;
 use stateright::actor::Command;
 
 const MS: Micros = 1000;
@@ -6,14 +7,14 @@ const YEAR: Micros = 365 * 86_400_000 * MS;
 
 /// The node under test. Its id is 0, and its peers are numbered from 1.
 struct Node {
-    actor: Timekeeper,
+    actor: ClockActor,
     state: Cow<'static, State>,
 }
 
 impl Node {
     fn start(peers: usize, own: Micros) -> Self {
         let (peers, monotonic) = ((1..=peers).map(Id::from).collect(), 7000 * MS);
-        let actor = Timekeeper { peers, monotonic, wall: monotonic + own, ..Timekeeper::default() };
+        let actor = ClockActor { peers, monotonic, wall: monotonic + own, ..ClockActor::default() };
         Node { state: Cow::Owned(actor.on_start(0.into(), &None, &mut Out::new())), actor }
     }
 
@@ -243,7 +244,7 @@ fn a_time_from_one_clock_is_not_offered() {
 
 #[test]
 fn other_chains_vote_only_for_a_chain_of_one() {
-    let (mut actor, [a, b]) = (Timekeeper::default(), [1, 2].map(Id::from));
+    let (mut actor, [a, b]) = (ClockActor::default(), [1, 2].map(Id::from));
     for (chain, alone, peers) in [(1, false, &[a][..]), (1, true, &[a, b]), (3, false, &[a, b])] {
         actor.serves_alone = alone;
         actor.choose_peers(chain, &[(a, 1), (b, 2)]);
