@@ -183,10 +183,10 @@ pub use view::View;
 #[doc(hidden)]
 pub use view::Zones;
 
-use crate::mechanism::{Intact, Mechanisms};
+use crate::mechanism::{Intact, Mechanisms, impl_keeps};
 use crate::nested::with_some;
 use crate::release::Release;
-use crate::rule::{Keeps, Rule, Rules, impl_keeps};
+use crate::rule::{Keeps, Rule, Rules};
 use crate::store::Store;
 use bounds::is_believable;
 use serde::{Deserialize, Serialize};

@@ -61,3 +61,27 @@ pub(crate) fn keeps(mechanisms: &impl Mechanisms, rules: Rules, rule: rule::Rule
         None => rules.keeps(rule),
     }
 }
+
+/// Implements [`Keeps`] and [`Mutable`](rule::Mutable) for an actor with the fields `mechanisms` and `rules`.
+macro_rules! impl_keeps {
+    ($actor:ident<$($param:ident),+>) => {
+        impl<$($param),+> $crate::rule::Keeps for $actor<$($param),+>
+        where
+            M: $crate::mechanism::Mechanisms,
+        {
+            #[inline]
+            fn keeps(&self, rule: $crate::rule::Rule) -> bool {
+                $crate::mechanism::keeps(&self.mechanisms, self.rules, rule)
+            }
+        }
+
+        impl<$($param),+> $crate::rule::Mutable for $actor<$($param),+> {
+            fn keeping(mut self, rules: $crate::rule::Rules) -> Self {
+                self.rules = rules;
+                self
+            }
+        }
+    };
+}
+
+pub(crate) use impl_keeps;

@@ -110,11 +110,11 @@ pub use rumours::Suspicion;
 pub use table::{Entry, Rumour, Status, Table};
 pub use timeouts::{Timeouts, Timer};
 
-use crate::mechanism::{Intact, Mechanisms};
+use crate::mechanism::{Intact, Mechanisms, impl_keeps};
 use crate::membership::msg::{Gossip, Tell};
 use crate::nested::with_some;
 use crate::release::Release;
-use crate::rule::{Keeps, Rule, Rules, impl_keeps};
+use crate::rule::{Keeps, Rule, Rules};
 use crate::store::Store;
 use rumours::logarithm;
 use serde::{Deserialize, Serialize};

@@ -52,9 +52,9 @@
 //! - A node served from an older copy while all nodes that saw the newer state were unreachable,
 //!   and restarted [`STARTS`] times before reaching any of them. The history goes no further back.
 
-use crate::mechanism::{Intact, Mechanisms};
+use crate::mechanism::{Intact, Mechanisms, impl_keeps};
 use crate::release::Release;
-use crate::rule::{Keeps, Rule, Rules, impl_keeps};
+use crate::rule::{Keeps, Rule, Rules};
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Actor, Id, Out};
 use std::borrow::Cow;

@@ -32,11 +32,11 @@ use super::{
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::kv::{self, Op, OpId, Outcome, Refusal, Value};
-use crate::mechanism::{Intact, Mechanisms};
+use crate::mechanism::{Intact, Mechanisms, impl_keeps};
 use crate::ring::msg::{
     Accept, Accepted, Behind, Invoke, Opened, Prepare, Promise, Read, Refuse, Return, Vote,
 };
-use crate::rule::{Keeps, Rule, Rules, impl_keeps};
+use crate::rule::{Keeps, Rule, Rules};
 use crate::session::Sessions;
 use crate::store::Store;
 use stateright::actor::{Id, Out};

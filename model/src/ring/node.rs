@@ -29,12 +29,12 @@ use super::{
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::kv;
-use crate::mechanism::{Intact, Mechanisms};
+use crate::mechanism::{Intact, Mechanisms, impl_keeps};
 use crate::ring::msg::{
     Accept, Accepted, Behind, Belong, Compare, Compared, Copies, Fetch, Held, Outbid, Prepare,
     Promise, Read, Refuse, Rows, Scan, Sweep, Vote, Want,
 };
-use crate::rule::{Keeps, Rule, Rules, impl_keeps};
+use crate::rule::{Keeps, Rule, Rules};
 use crate::store::Store;
 use memory::Memory;
 use stateright::actor::{Command, Id, Out};

@@ -35,8 +35,8 @@ pub struct Tally {
 }
 
 impl GroupRead {
-    /// Starts to read at most [`MAX_KEYS`](super::MAX_KEYS) keys, and returns the request for each replica. `own` is
-    /// the replica on the sender's node. Returns `None` in a joint view.
+    /// Starts to read at most [`MAX_KEYS`](super::MAX_KEYS) keys, and returns the request for each
+    /// replica. `own` is the replica on the sender's node. Returns `None` in a joint view.
     pub fn begin<'a>(
         id: OpId,
         view: &View,
