@@ -5,8 +5,8 @@
 //! refers to a complete save. The next commit overwrites the old file, so a save that needs no more
 //! blocks succeeds on a full disk. This suits storages of kilobytes.
 //!
-//! Only one process may save to a file: the first that opens it locks a third file, with the suffix
-//! `.lock`. Other processes can load the value, but their actors stop with an error.
+//! Only one process may save to a file. It locks a third file, with the suffix `.lock`, when its
+//! actor starts. Other processes can load the value, but their actors stop with an error.
 //!
 //! The file does not record the value's type. If the type changes, the file is reported as damaged
 //! or decodes to a wrong value. So if the storage type may evolve, make it an enum, and append a
@@ -22,20 +22,22 @@
 //! | 8 | length of what follows, little endian |
 //! | rest | `Option<Storage>` in the bytes of [`codec`]; `None` is what `init` wrote |
 
+mod lock;
+
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::marker::PhantomData;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{CWD, FlockOperation, RenameFlags, fcntl_lock, renameat_with};
-use rustix::io::Errno;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, CodecError};
 use crate::disk::{Disk, DiskError};
 use crate::filesystem::{overwrite_in_place, pad_to_block};
+use lock::Lock;
 
 const MAGIC: &[u8; 8] = b"CHRWHOLE";
 const VERSION: u32 = 1;
@@ -48,17 +50,22 @@ pub struct WholeDisk<T> {
     buffer: Vec<u8>,
     /// Whether a rename may have happened since the directory was last synced.
     is_renamed: bool,
-    /// The lock file, while no other process has locked it. A process does not exclude itself.
-    _lock: Option<File>,
-    /// Whether another process had the lock when the store was opened.
-    is_taken: bool,
+    /// Whether a save needs the lock, which this handle does not have yet.
+    needs_lock: bool,
+    _lock: Option<Lock>,
+    /// The checksum of the value that was loaded last.
+    loaded: Option<u32>,
     value: PhantomData<fn() -> T>,
 }
 
 impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
     /// Creates the store of an actor that has never run. Fails if the file already exists.
     pub fn init(path: impl Into<PathBuf>) -> Result<Self, DiskError> {
-        Self::init_unlocked(path.into()).map(Self::locked)
+        let disk = Self::init_unlocked(path.into())?;
+        // Later the disk may be too full for a new file.
+        let lock = disk.beside(".lock");
+        lock::open(&lock).map_err(|e| DiskError::io("create", &lock, e))?;
+        Ok(Self { needs_lock: true, ..disk })
     }
 
     pub(crate) fn init_unlocked(path: PathBuf) -> Result<Self, DiskError> {
@@ -75,7 +82,7 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
     /// The store's contents are durable when this returns, even if the previous process was killed
     /// in the middle of a commit.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self, DiskError> {
-        Self::open_unlocked(path.into()).map(Self::locked)
+        Ok(Self { needs_lock: true, ..Self::open_unlocked(path.into())? })
     }
 
     pub(crate) fn open_unlocked(path: PathBuf) -> Result<Self, DiskError> {
@@ -96,29 +103,35 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
             path,
             buffer: Vec::new(),
             is_renamed: false,
+            needs_lock: false,
             _lock: None,
-            is_taken: false,
+            loaded: None,
             value: PhantomData,
         }
     }
 
-    /// Takes the lock. Where none can be had, as in a read-only directory, the store goes without.
-    fn locked(self) -> Self {
-        let mut options = OpenOptions::new();
-        let options = options.write(true).create(true).truncate(false);
-        let Ok(file) = options.open(self.beside(".lock")) else { return self };
-        match fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
-            Err(Errno::AGAIN | Errno::ACCESS) => Self { is_taken: true, ..self },
-            _ => Self { _lock: Some(file), ..self },
+    /// Takes the lock, unless this handle has it. Fails if another process has it, or has saved
+    /// since this handle loaded the value.
+    fn lock(&mut self) -> Result<(), DiskError> {
+        if !self.needs_lock {
+            return Ok(());
         }
-    }
-
-    fn check_is_alone(&self) -> Result<(), DiskError> {
-        let what = "another process has it open, and only one may. Stop that process first";
-        match self.is_taken {
-            true => Err(DiskError::Foreign { path: self.path.clone(), what: what.into() }),
-            false => Ok(()),
+        let refusal =
+            |what: &str| DiskError::Foreign { path: self.path.clone(), what: what.into() };
+        let path = self.beside(".lock");
+        let Some(lock) = Lock::take(&path).map_err(|e| DiskError::io("lock", &path, e))? else {
+            return Err(refusal(
+                "another process has it open, and only one may. Stop that process first",
+            ));
+        };
+        if lock.is_first && self.loaded.is_some() && self.loaded != Some(self.read()?.1) {
+            return Err(refusal(
+                "another process has saved to it since it was loaded. Start again",
+            ));
         }
+        self._lock = Some(lock);
+        self.needs_lock = false;
+        Ok(())
     }
 
     /// Returns the store's path with a suffix.
@@ -128,7 +141,8 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
         path.into()
     }
 
-    fn read(&self) -> Result<Option<T>, DiskError> {
+    /// Returns the value and its checksum.
+    fn read(&self) -> Result<(Option<T>, u32), DiskError> {
         let path = &self.path;
         let mut bytes = Vec::new();
         match File::open(path).and_then(|mut file| file.read_to_end(&mut bytes)) {
@@ -168,7 +182,8 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
         if crc32fast::hash(&bytes[16..]) != word(12) {
             return Err(damaged("its checksum does not match its contents".into()));
         }
-        codec::decode(body).map_err(|e| damaged(format!("its value cannot be decoded ({e})")))
+        let value = codec::decode(body);
+        Ok((value.map_err(|e| damaged(format!("its value cannot be decoded ({e})")))?, word(12)))
     }
 
     fn write(&mut self, value: &Option<T>) -> Result<(), DiskError> {
@@ -249,16 +264,22 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Disk for WholeDisk<T> {
     type Storage = T;
 
     fn load(&mut self) -> Result<Option<T>, DiskError> {
-        self.read()
+        let (value, checksum) = self.read()?;
+        self.loaded = Some(checksum);
+        Ok(value)
     }
 
     fn commit(&mut self, save: T) -> Result<(), DiskError> {
-        self.check_is_alone()?;
+        self.lock()?;
         self.write(&Some(save))
     }
 
     fn tend(&mut self) -> Result<(), DiskError> {
-        self.check_is_alone()
+        match self.lock() {
+            // An actor that never saves may run where no lock can be had, as on a read-only disk.
+            Err(DiskError::Io { .. }) => Ok(()),
+            result => result,
+        }
     }
 }
 
@@ -309,6 +330,51 @@ mod tests {
             assert_eq!(disk.load().unwrap(), Some(vec![]));
         }
         assert_eq!(WholeDisk::<Value>::open(&copy).unwrap().load().unwrap(), Some(value()));
+    }
+
+    /// Locks a store as another process does: through a file that this one does not know of.
+    fn lock_elsewhere(disk: &WholeDisk<Value>) -> Option<File> {
+        Some(lock::open(&disk.beside(".lock")).unwrap()).filter(|file| file.try_lock().is_ok())
+    }
+
+    #[test]
+    fn only_a_handle_that_saves_or_runs_an_actor_keeps_other_processes_out() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("store");
+        let mut reader = WholeDisk::<Value>::init(&path).unwrap();
+        reader.load().unwrap();
+        assert!(lock_elsewhere(&reader).is_some());
+
+        let [mut running, mut saving] = [(); 2].map(|()| WholeDisk::<Value>::open(&path).unwrap());
+        running.tend().unwrap();
+        assert!(lock_elsewhere(&reader).is_none());
+        saving.commit(value()).unwrap();
+        drop(running);
+        assert!(lock_elsewhere(&reader).is_none());
+        drop(saving);
+        assert!(lock_elsewhere(&reader).is_some());
+    }
+
+    #[test]
+    fn nothing_is_saved_without_the_lock_or_on_top_of_a_save_from_elsewhere() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("store");
+        let mut disk = WholeDisk::<Value>::init(&path).unwrap();
+        let other = lock_elsewhere(&disk);
+        assert_eq!(disk.load().unwrap(), None);
+        for refused in [disk.tend(), disk.commit(vec![])] {
+            assert!(refused.unwrap_err().to_string().contains("another process has it open"));
+        }
+        WholeDisk::open_unlocked(path.clone()).unwrap().commit(value()).unwrap();
+        drop(other);
+        assert!(disk.commit(vec![]).unwrap_err().to_string().contains("since it was loaded"));
+        assert_eq!(disk.load().unwrap(), Some(value()));
+
+        fs::remove_file(disk.beside(".lock")).unwrap();
+        fs::create_dir(disk.beside(".lock")).unwrap();
+        disk.tend().unwrap();
+        assert!(disk.commit(vec![]).unwrap_err().to_string().contains("store.lock"));
+        assert_eq!(disk.load().unwrap(), Some(value()));
     }
 
     #[test]
