@@ -264,7 +264,7 @@ fn commands_know_no_protocol_socket_or_clock() {
 }
 
 /// The items that `model/src/compat/` defines.
-const ADAPTERS: [&str; 22] = [
+const ADAPTERS: [&str; 33] = [
     "ChainActor",
     "ChainNode",
     "ChainShaping",
@@ -278,6 +278,17 @@ const ADAPTERS: [&str; 22] = [
     "RingShaping",
     "RingState",
     "Shaping",
+    "Timekeeper",
+    "MemoryRule",
+    "chainring_model::Rule",
+    "chainring_model::busy::Policy",
+    "chainring_model::busy::Rule",
+    "chainring_model::clocks::Rule",
+    "chainring_model::fatal::Rule",
+    "chainring_model::front::rules",
+    "chainring_model::ring::group::Rule",
+    "chainring_model::shaping::Rule",
+    "chainring_proofs::catalogue",
     "chainring_model::chain::GatewayState",
     "chainring_model::chain::Msg",
     "chainring_model::chain::encoding::Message",
@@ -306,7 +317,7 @@ fn no_node_and_no_built_in_model_uses_an_adapter() {
         for file in files(&root().join(folder)).iter().filter(|it| !it.ends_with("tests.rs")) {
             let tokens = without_exports(without_tests(tokens(file)));
             let mut paths = Vec::new();
-            collect_paths(tokens.clone(), &["chainring_model"], &mut paths);
+            collect_paths(tokens.clone(), &["chainring_model", "chainring_proofs"], &mut paths);
             paths.extend(names(tokens));
             let is_adapter = |path: &String| {
                 ADAPTERS.iter().any(|it| path == it || path.starts_with(&format!("{it}::")))
@@ -318,7 +329,7 @@ fn no_node_and_no_built_in_model_uses_an_adapter() {
     }
     assert!(users.contains("server/src/node/trace/compat.rs"), "the test finds no use at all");
     users.retain(|file| !file.contains("/compat"));
-    assert!(users.is_empty(), "use `chain::Actor`, `ring::Actor` and their types in {users:?}");
+    assert!(users.is_empty(), "use the types that the adapters convert to in {users:?}");
 }
 
 /// A macro of `tracing` would take `chainring_server` as its target, which users' filters miss.

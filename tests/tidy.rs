@@ -32,7 +32,7 @@ const LINES: usize = 100;
 /// shorter.
 const LISTS: [(&str, &str, usize); 4] = [
     ("proofs/examples/check.rs", "main", 110),
-    ("proofs/src/chain/setup/display.rs", "fmt", 120),
+    ("proofs/src/chain/config/display.rs", "fmt", 120),
     ("tests/golden.rs", "chain_messages", 110),
     ("tests/golden.rs", "ring_messages", 115),
 ];

@@ -63,9 +63,9 @@ mod tests;
 mod verify;
 mod write;
 
-use crate::catalogue::{self, Entry, Steps};
 use crate::checker::explore::Erased;
-use crate::mutants;
+use crate::models::{self, ActorSystem, Steps};
+use crate::runs::AnyMutant;
 use bytes::{Varints, line, take};
 use chainring_model::Mechanism;
 use serde::{Deserialize, Serialize};
@@ -73,6 +73,8 @@ use stateright::Model;
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug, Display, Formatter};
 use std::hash::{BuildHasher, Hash, RandomState};
+
+pub use crate::compat::entry::is_possible;
 
 // Aliases for compatibility with earlier releases.
 pub use self::{FileHeader as Opening, ModelHeader as Heading};
@@ -166,18 +168,33 @@ pub struct Fault {
 /// always reachable.
 type Finished<'a, W> = Option<&'a dyn Fn(&W, &<W as Model>::State) -> bool>;
 
-impl Certificate {
-    /// Builds a certificate by visiting all states of a model. Properties are not checked here; a
-    /// violation makes verification fail.
+impl ActorSystem {
+    /// Builds a certificate by visiting all states. Properties are not checked here; a violation
+    /// makes verification fail.
     ///
     /// # Errors
     /// When the model checks liveness, which is a property of runs.
-    pub fn of(entry: &Entry) -> Result<Certificate, String> {
-        is_possible(entry)?;
-        let model = entry.erased(None.into(), entry.reductions());
-        Ok(write::write(&model, finished(entry), (entry.name, entry.configuration())))
+    pub fn certificate(&self) -> Result<Certificate, String> {
+        self.check_is_certifiable()?;
+        let model = self.erased(None, self.reductions());
+        Ok(write::write(&model, finished(self), (self.name, self.configuration())))
     }
 
+    /// Checks that the model can have a certificate.
+    ///
+    /// # Errors
+    /// When the model checks liveness, which is a property of runs.
+    pub fn check_is_certifiable(&self) -> Result<(), String> {
+        match self.steps {
+            Steps::Fair => {
+                Err(format!("`{}` checks liveness, which a certificate cannot cover", self.name))
+            }
+            Steps::Whole | Steps::Graph | Steps::CrashPoints(_) => Ok(()),
+        }
+    }
+}
+
+impl Certificate {
     /// Verifies the whole certificate, or audits a `sample` of it. If `lacks` is set, verifies
     /// against the mutant without that mechanism.
     ///
@@ -191,15 +208,15 @@ impl Certificate {
         let ModelHeader { model, configuration, .. } = &self.heading;
         // The mutant that sends before it saves changes no handler. Its defect is in its own
         // catalogue entry, so prefer the mutant's entry.
-        let mutant = lacks.map(|lacks| mutants::of(lacks).entry);
-        let entry = mutant.filter(|it| it.name == *model).or_else(|| catalogue::find(model));
+        let mutant = lacks.map(|lacks| AnyMutant::from(lacks).system);
+        let entry = mutant.filter(|it| it.name == *model).or_else(|| models::find(model));
         let entry = entry.ok_or_else(|| Fault::new("this program has no such model"))?;
-        is_possible(&entry).map_err(Fault::new)?;
+        entry.check_is_certifiable().map_err(Fault::new)?;
         let ours = entry.configuration();
         if *configuration != ours {
             return Err(Fault::new(format!("it covers {configuration}; this model is {ours}")));
         }
-        let model = entry.erased(lacks.into(), entry.reductions());
+        let model = entry.erased(lacks.map(Into::into), entry.reductions());
         match sample {
             None => verify::verify(&model, finished(&entry), self),
             Some(sample) => audit::audit(&model, sample, self),
@@ -219,19 +236,6 @@ impl Certificate {
         let mut bytes = bytes::to_line(&heading);
         sections.into_iter().for_each(|section| bytes.extend(section));
         bytes
-    }
-}
-
-/// Checks that a model can have a certificate.
-///
-/// # Errors
-/// When the model checks liveness, which is a property of runs.
-pub fn is_possible(entry: &Entry) -> Result<(), String> {
-    match entry.steps {
-        Steps::Fair => {
-            Err(format!("`{}` checks liveness, which a certificate cannot cover", entry.name))
-        }
-        Steps::Whole | Steps::Graph | Steps::CrashPoints(_) => Ok(()),
     }
 }
 
@@ -311,7 +315,7 @@ impl Display for Fault {
 
 /// Returns the predicate for states with no work left, if the model checks that such a state is
 /// always reachable.
-fn finished(entry: &Entry) -> Finished<'static, Erased> {
+fn finished(entry: &ActorSystem) -> Finished<'static, Erased> {
     (entry.steps == Steps::Graph).then_some(&Erased::is_finished)
 }
 

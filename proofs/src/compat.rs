@@ -27,12 +27,18 @@
 //! - `invariants::pending`, `shared::Table`, `spent::alike`: nothing
 
 mod calls;
+pub(crate) mod catalogue;
 pub(crate) mod chain_actors;
 pub(crate) mod chain_models;
+pub(crate) mod chain_setup;
 pub(crate) mod chain_world;
 mod conversions;
+pub(crate) mod entry;
+pub(crate) mod mutants;
 pub(crate) mod ring_actors;
+pub(crate) mod ring_setup;
 pub(crate) mod ring_world;
+pub(crate) mod rules;
 
 /// See [`checker::checked`](crate::checker::checked).
 pub mod checked {

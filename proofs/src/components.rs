@@ -1,8 +1,7 @@
 //! Models of the state machines that a node runs beside its replication protocol.
 //!
 //! Each runs the same code as a node does, and abstracts the rest of the cluster to what
-//! the protocols' own models verify. They are plain stateright models and not systems of actors, so
-//! they are not in the catalogue.
+//! the protocols' own models verify. They are plain stateright models, and not systems of actors.
 
 mod audit;
 mod busy;
@@ -33,7 +32,9 @@ use crate::checker::erased::{Searchable, search};
 use crate::checker::plain::PlainModel;
 use crate::checker::run::Report;
 use crate::mutants::Catch;
+use crate::record;
 use chainring_commands::internal::cold;
+use std::sync::Arc;
 
 /// Returns all models. The first word of a model's name is its family.
 pub fn all() -> Vec<System> {
@@ -59,9 +60,10 @@ pub fn all() -> Vec<System> {
     all
 }
 
-type Build = Box<dyn Fn() -> Box<dyn Searchable>>;
+type Build = Arc<dyn Fn() -> Box<dyn Searchable> + Send + Sync>;
 
 /// A named model.
+#[derive(Clone)]
 pub struct System {
     /// The name for `chainring check`.
     pub name: &'static str,
@@ -75,6 +77,7 @@ pub struct System {
 }
 
 /// A model with one rule disabled.
+#[derive(Clone)]
 pub struct Mutant {
     /// The name for `chainring check --mutant`.
     pub name: &'static str,
@@ -86,17 +89,17 @@ pub struct Mutant {
 impl System {
     /// Describes a model. `build` takes the rule to disable, and each mutant is a name, a rule and
     /// the violated property.
-    pub(crate) fn new<R: Copy + 'static, M: Searchable + 'static>(
+    pub(crate) fn new<R: Copy + Send + Sync + 'static, M: Searchable + 'static>(
         name: &'static str,
         configuration: &'static str,
-        states: usize,
-        build: impl Fn(Option<R>) -> M + Copy + 'static,
+        build: impl Fn(Option<R>) -> M + Copy + Send + Sync + 'static,
         mutants: &[(&'static str, R, &'static str)],
     ) -> Self {
-        let without = |rule| -> Build { Box::new(move || Box::new(build(rule))) };
+        let without = |rule| -> Build { Arc::new(move || Box::new(build(rule))) };
         let mutant =
             |&(name, rule, property)| Mutant { name, property, build: without(Some(rule)) };
         let mutants = mutants.iter().map(mutant).collect();
+        let states = record::of(name).map_or(0, |it| it.unique_states);
         System { name, configuration, states, mutants, build: without(None) }
     }
 

@@ -10,12 +10,11 @@ mod kind;
 
 pub use kind::{Classified, Kind, note};
 
-use crate::catalogue::{self, Effort, Entry, Subject};
 use crate::checker::intern::fingerprint;
 use crate::checker::reduce::Pruning;
 use crate::components::group_writes;
+use crate::models::{self, ActorSystem, Config, Effort};
 use crate::refinement::{Call, Steps, Verdict};
-use crate::ring::traffic::Traffic;
 use crate::simulate::dice::SeededRng;
 use crate::walk::Protocol;
 use crate::{chain, ring};
@@ -51,8 +50,9 @@ pub fn missing(protocol: Protocol, mut wanted: BTreeSet<Kind>) -> BTreeSet<Kind>
 
 /// Runs the fixed walks and the default models one by one, and yields the kinds that each takes.
 pub fn taken(protocol: Protocol) -> impl Iterator<Item = BTreeSet<Kind>> {
-    let models = catalogue::all().into_iter().filter(|entry| entry.effort == Effort::Default);
-    let models = models.map(move |entry| search(protocol, &entry));
+    let models = models::systems().iter().filter(|it| it.effort == Effort::Default);
+    let models = models.filter(|it| it.steps != models::Steps::Fair);
+    let models = models.map(move |entry| search(protocol, entry));
     let walk = move |seed| walk(protocol, seed);
     let later = (FIRST_SEEDS..protocol.fixed_seeds().end).map(walk);
     let orders = (protocol == Protocol::Ring).then_some(()).into_iter().map(|()| search_orders());
@@ -80,18 +80,18 @@ fn search_orders() -> BTreeSet<Kind> {
 
 /// Takes the moves of a seed's walk, without checking its invariants.
 fn walk(protocol: Protocol, seed: u64) -> BTreeSet<Kind> {
-    let (subject, rng) = (protocol.subject(seed), SeededRng::new(!seed));
-    if let Subject::Chain(setup) = &subject {
-        let model = setup.node_model(INTACT, Pruning::Off).refining(record, INTACT);
-        let mut walked = chain::walk::walked(setup, model);
+    let (config, rng) = (protocol.config(seed), SeededRng::new(!seed));
+    if let Config::Chain(config) = &config {
+        let model = config.node_model(INTACT, Pruning::Off).refining(record, INTACT);
+        let mut walked = chain::walk::walked(config, model);
         walked.invariants.clear();
         walked.run(rng);
-    } else if let Subject::Ring(setup) = &subject {
-        let model = setup.node_model(Traffic::Single, INTACT, Pruning::Off);
-        let mut walked = ring::walk::walked(setup, model.refining(record_node, INTACT));
+    } else if let Config::Ring(config) = &config {
+        let model = config.node_model(INTACT, Pruning::Off);
+        let mut walked = ring::walk::walked(config, model.refining(record_node, INTACT));
         walked.invariants.clear();
         walked.run(rng);
-        let mut walked = ring::groups::walked(setup, None);
+        let mut walked = ring::groups::walked(config, None);
         walked.model = walked.model.refining(record_node, INTACT);
         walked.invariants.clear();
         walked.run(SeededRng::new(!seed));
@@ -100,17 +100,17 @@ fn walk(protocol: Protocol, seed: u64) -> BTreeSet<Kind> {
 }
 
 /// Visits the first states of a model, if it has actors of this protocol.
-fn search(protocol: Protocol, entry: &Entry) -> BTreeSet<Kind> {
-    match (protocol, &entry.subject) {
-        (Protocol::Chain, Subject::Chain(setup)) => {
-            visit(&setup.node_model(INTACT, Pruning::On).refining(record, INTACT), MAX_STATES);
+fn search(protocol: Protocol, entry: &ActorSystem) -> BTreeSet<Kind> {
+    match (protocol, &entry.config) {
+        (Protocol::Chain, Config::Chain(config)) => {
+            visit(&config.node_model(INTACT, Pruning::On).refining(record, INTACT), MAX_STATES);
         }
-        (Protocol::Ring, Subject::Ring(setup)) => {
-            let model = setup.node_model(entry.traffic(setup), INTACT, Pruning::On);
+        (Protocol::Ring, Config::Ring(config)) => {
+            let model = config.node_model(INTACT, Pruning::On);
             visit(&model.refining(record_node, INTACT), MAX_STATES);
         }
-        (Protocol::Ring, Subject::Membership(setup)) => {
-            visit(&setup.model(INTACT, Pruning::On).refining(record, INTACT), MAX_STATES);
+        (Protocol::Ring, Config::Membership(config)) => {
+            visit(&config.model(INTACT, Pruning::On).refining(record, INTACT), MAX_STATES);
         }
         _ => {}
     }

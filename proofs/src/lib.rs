@@ -8,10 +8,10 @@
 //! - [`history`] records client operations, and [`history::linearizable`] checks their
 //!   linearizability;
 //! - [`chain`], [`ring`], [`coordinators`], [`membership`], [`witness`] and [`front`] share one
-//!   layout: `setup` (configurations), `model` (builds a model from one), `models` (named
-//!   configurations), `world` (accessors for properties), `invariants`, `reached` (reachability
-//!   checks), `reductions`, `simulate`, and for the ring `mutants` (counterexamples too long for a
-//!   search);
+//!   layout: `config` or `setup` (configurations), `model` (builds a model from one), `models`
+//!   (named configurations), `world` (accessors for properties), `invariants`, `reached`
+//!   (reachability checks), `reductions`, `simulate`, and for the ring `mutants` (counterexamples
+//!   too long for a search);
 //! - [`picture`] draws a run as a sequence diagram;
 //! - [`claim`] names the properties, [`catalogue`] lists the models, and [`mutants`] has one
 //!   variant per mechanism that must fail; [`runs`] replays counterexamples step by step;
@@ -24,7 +24,6 @@
 //! [`checker`], [`simulate`] and [`picture`] work with any stateright actor. The page
 //! `docs/library/check-your-actor.md` says what yours needs, and `examples/cache.rs` shows one.
 
-pub mod catalogue;
 pub mod certificate;
 pub mod claim;
 pub mod compat;
@@ -37,12 +36,12 @@ pub mod history;
 pub mod internal;
 #[doc(hidden)]
 pub mod machine;
+mod models;
 pub mod mutants;
 pub mod picture;
 pub mod record;
 #[doc(hidden)]
 pub mod refinement;
-pub mod rules;
 pub mod runs;
 pub mod simulate;
 pub mod simulations;
@@ -56,6 +55,22 @@ pub mod walk;
 pub use compat::{
     checked, council, drive, graph, invariants, possible, run, shared, system, torn, world,
 };
+
+/// The catalogue of the systems of actors that `chainring check` runs.
+pub mod catalogue {
+    #[doc(hidden)]
+    pub use crate::compat::catalogue::custom;
+    pub use crate::compat::catalogue::{
+        Entry, Subject, all, endings, find, select, select_endings,
+    };
+    pub use crate::models::{Effort, Steps, nearest, unknown};
+}
+
+/// Mutants that break one `Rule`, each with the property that it must violate. [`mutants`] has
+/// those that lack one `Mechanism`.
+pub mod rules {
+    pub use crate::compat::rules::{Breach, RuleMutant, all};
+}
 
 /// The model checker, for any system of actors.
 pub mod checker {
@@ -96,6 +111,7 @@ pub mod checker {
 /// Models of chain replication.
 pub mod chain {
     pub(crate) mod access;
+    pub(crate) mod config;
     pub mod invariants;
     pub mod liveness;
     mod model;
@@ -103,7 +119,6 @@ pub mod chain {
     pub mod moment;
     mod reached;
     pub mod reductions;
-    mod setup;
     pub(crate) mod simulate;
     #[cfg(test)]
     mod tests;
@@ -114,18 +129,21 @@ pub mod chain {
         pub use crate::compat::chain_world::*;
     }
 
+    pub use crate::compat::chain_setup::Setup;
     pub use access::FIRST_EPOCH;
+    pub(crate) use config::Config;
+    pub use config::{Client, CrashTargets, PermanentFaults, Retention, Stored};
     pub(crate) use reached::FAILOVER;
     pub use reached::Reached;
-    pub use setup::{Client, CrashTargets, PermanentFaults, Retention, Setup, Stored};
 
     // Aliases for compatibility with earlier releases.
-    pub use setup::{Absent, Mortal, Since};
+    pub use config::{Absent, Mortal, Since};
 }
 
 /// Models of the quorum ring.
 pub mod ring {
     pub(crate) mod actor;
+    pub(crate) mod config;
     pub(crate) mod groups;
     pub(crate) mod invariants;
     pub mod liveness;
@@ -136,21 +154,21 @@ pub mod ring {
     mod pipeline;
     mod reached;
     mod reductions;
-    mod setup;
     pub(crate) mod simulate;
     pub(crate) mod traffic;
     pub(crate) mod walk;
     pub mod world;
 
     pub use crate::compat::ring::*;
+    pub use crate::compat::ring_setup::Setup;
     pub use crate::compat::ring_world::of_ring;
+    pub(crate) use config::Config;
+    pub use config::{Client, CrashTargets, InitialRegister, WriteProgress};
     pub use reached::Reached;
-    pub(crate) use setup::WITH_STANDBY;
-    pub use setup::{Client, CrashTargets, InitialRegister, Setup, WriteProgress};
     pub use world::{Action, ProofActor, ProofStore, RingModel, State, System, finished};
 
     // Aliases for compatibility with earlier releases.
-    pub use setup::{How, Mortal, Planted};
+    pub use config::{How, Mortal, Planted};
 }
 
 /// Models of the coordinators' consensus on views.

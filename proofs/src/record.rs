@@ -4,6 +4,10 @@
 //! different count. The rows of models that need `--deep` may come from an earlier version.
 //! `cargo xtask regen models` writes the file.
 
+pub use crate::compat::catalogue::records as all;
+
+use std::sync::LazyLock;
+
 /// The contents of `models.tsv`: a header line, and one row per model.
 const MODELS: &str = include_str!("../data/models.tsv");
 
@@ -24,14 +28,13 @@ pub struct Record {
     pub seconds: f64,
 }
 
-/// Returns the records of all models that have been searched exhaustively.
-pub fn all() -> impl Iterator<Item = Record> {
-    MODELS.lines().skip(1).filter_map(parse)
-}
+/// The records of all models that have been searched exhaustively.
+pub(crate) static RECORDS: LazyLock<Vec<Record>> =
+    LazyLock::new(|| MODELS.lines().skip(1).filter_map(parse).collect());
 
 /// Returns the record of a model, if it has been searched exhaustively.
 pub fn of(name: &str) -> Option<Record> {
-    all().find(|record| record.name == name)
+    RECORDS.iter().find(|record| record.name == name).copied()
 }
 
 fn parse(row: &'static str) -> Option<Record> {
@@ -49,7 +52,7 @@ fn parse(row: &'static str) -> Option<Record> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalogue::{self, Effort};
+    use crate::models::{self, Effort};
     use std::collections::BTreeSet;
 
     #[test]
@@ -65,11 +68,12 @@ mod tests {
 
     #[test]
     fn each_default_model_has_one_row_and_each_row_a_model() {
-        let mut names: BTreeSet<_> = all().map(|record| record.name).collect();
+        let mut names: BTreeSet<_> = RECORDS.iter().map(|record| record.name).collect();
         assert_eq!(names.len(), MODELS.lines().count() - 1, "a row is malformed or repeated");
-        for entry in catalogue::all().into_iter().chain(catalogue::endings()) {
-            let (name, is_recorded) = (entry.name, names.remove(entry.name));
-            let is_needed = entry.effort == Effort::Default;
+        for model in models::all() {
+            let name = model.name();
+            let is_recorded = names.remove(name);
+            let is_needed = model.effort() == Effort::Default;
             assert!(is_recorded || !is_needed, "run `cargo xtask regen models {name}`");
         }
         assert!(names.is_empty(), "there are no such models: {names:?}");

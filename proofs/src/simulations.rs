@@ -2,12 +2,13 @@
 
 use crate::checker::run::grouped;
 use crate::claim::Claim;
+use crate::models::controls;
 use crate::picture::{Ending, Picture};
 use crate::simulate::dice::SeededRng;
 use crate::simulate::engine::{Engine, Run};
 use crate::simulate::scene::{Counters, Subject};
 use crate::simulate::weather;
-use crate::{chain, mutants, ring};
+use crate::{chain, ring};
 use chainring_commands::internal::cold;
 use chainring_model::{Mechanism, Without};
 use serde::Serialize;
@@ -109,7 +110,7 @@ impl Simulation {
     /// Returns the mechanisms whose mutants this simulation could catch, because it runs the actors
     /// that implement those mechanisms.
     pub fn mechanisms(self) -> Vec<Mechanism> {
-        let of_model = |lacks: Mechanism| mutants::of(lacks).entry.name;
+        let of_model = |lacks: Mechanism| controls::of(lacks.into()).map_or("", |it| it.model);
         let is_here = |lacks: &Mechanism| match of_model(*lacks) {
             model if ["members", "front", "ends"].iter().any(|it| model.starts_with(it)) => false,
             "coordinators" => true,

@@ -18,14 +18,14 @@ mod pairs;
 #[cfg(test)]
 mod release;
 
-use crate::catalogue::{Lack, Subject, custom, drawn};
 use crate::checker::reduce::Pruning;
 use crate::checker::run::Trace;
 use crate::checker::walk::{Run, Walked};
-use crate::ring::traffic::Traffic;
+use crate::models::{Config, custom, drawn, lack};
 use crate::runs::AnyMutant;
 use crate::simulate::dice::SeededRng;
 use crate::{chain, ring};
+use chainring_model::internal::Rule;
 use serde::Serialize;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -47,11 +47,11 @@ pub enum Protocol {
 pub struct Walk {
     protocol: Protocol,
     seeds: Range<u64>,
-    lacks: Lack,
+    lacks: Option<Rule>,
     limit: Duration,
     threads: usize,
     /// The name and the configuration of the user's system, in place of one drawn from each seed.
-    system: Option<(String, Subject)>,
+    system: Option<(String, Config)>,
 }
 
 /// The result of a series of walks.
@@ -113,52 +113,51 @@ impl Protocol {
     }
 
     /// Generates the configuration for a seed.
-    pub(crate) fn subject(self, seed: u64) -> Subject {
+    pub(crate) fn config(self, seed: u64) -> Config {
         drawn(self.name(), seed).expect("both protocols have walks")
     }
 
     /// Runs the walk for a seed.
-    pub(crate) fn run(self, seed: u64, lacks: Lack) -> Run {
-        run(self.subject(seed), false, seed, lacks)
+    pub(crate) fn run(self, seed: u64, lacks: Option<Rule>) -> Run {
+        run(self.config(seed), false, seed, lacks)
     }
 }
 
 /// Runs one walk of a system. A system of the user's `is_bounded`.
-fn run(subject: Subject, is_bounded: bool, seed: u64, lacks: Lack) -> Run {
+fn run(config: Config, is_bounded: bool, seed: u64, lacks: Option<Rule>) -> Run {
     // Use a different random stream than the one that generated the configuration.
     let rng = SeededRng::new(!seed);
-    match subject {
-        Subject::Chain(setup) => {
-            let (setup, bounds) = bounded(setup, is_bounded, chain::walk::unbounded);
-            let walked = chain::walk::walked(&setup, lacks.chain(&setup, Pruning::Off));
+    match config {
+        Config::Chain(config) => {
+            let (config, bounds) = bounded(config, is_bounded, chain::walk::unbounded);
+            let walked = chain::walk::walked(&config, lack::chain(lacks, &config, Pruning::Off));
             Walked { bounds, ..walked }.run(rng)
         }
-        Subject::Ring(setup) => {
-            let (setup, bounds) = bounded(setup, is_bounded, ring::walk::unbounded);
-            let traffic = if is_bounded { Traffic::Grouped } else { Traffic::Single };
-            let walked = ring::walk::walked(&setup, lacks.ring(&setup, traffic, Pruning::Off));
+        Config::Ring(config) => {
+            let (config, bounds) = bounded(config, is_bounded, ring::walk::unbounded);
+            let walked = ring::walk::walked(&config, lack::ring(lacks, &config, Pruning::Off));
             Walked { bounds, ..walked }.run(rng)
         }
-        Subject::Coordinators(_)
-        | Subject::Membership(_)
-        | Subject::Witnesses(_)
-        | Subject::Front(_) => unreachable!("only chains and rings are walked"),
+        Config::Coordinators(_)
+        | Config::Membership(_)
+        | Config::Witnesses(_)
+        | Config::Front(_) => unreachable!("only chains and rings are walked"),
     }
 }
 
 /// Takes the bounds out of a configuration that has them.
-fn bounded<S, B>(setup: S, is_bounded: bool, split: fn(S) -> (S, B)) -> (S, Option<B>) {
+fn bounded<S, B>(config: S, is_bounded: bool, split: fn(S) -> (S, B)) -> (S, Option<B>) {
     if !is_bounded {
-        return (setup, None);
+        return (config, None);
     }
-    let (setup, bounds) = split(setup);
-    (setup, Some(bounds))
+    let (config, bounds) = split(config);
+    (config, Some(bounds))
 }
 
 impl Walk {
     /// Prepares walks for these seeds, on two threads and without a time limit.
     pub fn new(protocol: Protocol, seeds: Range<u64>) -> Self {
-        Walk { protocol, seeds, lacks: None.into(), limit: Duration::MAX, threads: 2, system: None }
+        Walk { protocol, seeds, lacks: None, limit: Duration::MAX, threads: 2, system: None }
     }
 
     /// Sets the time after which no new run starts.
@@ -226,13 +225,13 @@ impl Walk {
         };
         let mut has_groups = false;
         let run = || match &self.system {
-            Some((_, subject)) => run(subject.clone(), true, seed, self.lacks),
+            Some((_, config)) => run(config.clone(), true, seed, self.lacks),
             None => {
                 let first = self.protocol.run(seed, self.lacks);
-                match self.protocol.subject(seed) {
-                    Subject::Ring(setup) if first.violation.is_none() && self.lacks.0.is_none() => {
+                match self.protocol.config(seed) {
+                    Config::Ring(config) if first.violation.is_none() && self.lacks.is_none() => {
                         has_groups = true;
-                        let second = ring::groups::walked(&setup, None).run(SeededRng::new(!seed));
+                        let second = ring::groups::walked(&config, None).run(SeededRng::new(!seed));
                         Run {
                             steps: first.steps + second.steps,
                             violation: second.violation,

@@ -2,7 +2,6 @@
 
 mod bounds;
 mod certificate;
-mod components;
 mod endings;
 mod from;
 mod limits;
@@ -25,11 +24,9 @@ use crate::lab::simulate::{SimulateArgs, simulate};
 use crate::lab::spec;
 use crate::lab::system::SystemArgs;
 use crate::lab::variant;
-use chainring_proofs::catalogue::{self, Effort, Entry, custom};
-use chainring_proofs::components::System;
+use chainring_proofs::internal::catalogue::{self, ActorSystem, Effort, Model, Mutant, custom};
 use chainring_proofs::runs::AnyMutant;
 use clap::{Args, ValueEnum};
-use components::Selection;
 use from::FromArgs;
 use limits::LimitArgs;
 use lines::Numbered;
@@ -127,16 +124,8 @@ enum Engine {
 
 /// Checks the models. Succeeds only if each was fully explored and all properties hold.
 pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
-    if let Some((name, model)) = args.mutant.as_deref().and_then(components::with_mutant) {
-        let has_mode = args.simulate.simulate.is_some() || args.walk.walk.is_some();
-        let has_file = !args.from.files.is_empty() || args.script.is_some();
-        let Selection { components, others } = components::select(args)?;
-        let has_others = others.is_some_and(|others| !others.is_empty());
-        let system = components.iter().find(|system| system.name == model);
-        let Some(system) = system.filter(|_| !has_mode && !has_file && !has_others) else {
-            return Err(format!("`{name}` runs only in `{model}`: leave out the other arguments"));
-        };
-        return Ok(mutants::check_component(name, system, args.json));
+    if let Some(mutant) = args.mutant.as_deref().and_then(mutants::of_component) {
+        return check_component_mutant(args, &mutant);
     }
     if args.walk.walk.is_some() {
         return walk::walk(args);
@@ -183,10 +172,50 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     check_selection(args, custom, mutant.as_ref())
 }
 
+/// Runs the mutant of a component, which has no other model and no other mode.
+fn check_component_mutant(args: &CheckArgs, mutant: &Mutant) -> Result<ExitCode, String> {
+    let has_mode = args.simulate.simulate.is_some() || args.walk.walk.is_some();
+    let has_file = !args.from.files.is_empty() || args.script.is_some();
+    let models = select(args, Effort::Partial)?;
+    let has_others = !args.models.is_empty() && models.iter().any(|it| it.actors().is_some());
+    if has_mode || has_file || has_others || models.iter().all(|it| it.name() != mutant.model()) {
+        let name = mutant.name();
+        return Err(format!(
+            "`{name}` runs only in `{}`: leave out the other arguments",
+            mutant.model()
+        ));
+    }
+    Ok(mutants::check_component(mutant, args.json))
+}
+
+/// Returns the models that the arguments name. Some options are only for systems of actors.
+fn select(args: &CheckArgs, effort: Effort) -> Result<Vec<Model>, String> {
+    let is_for_actors = [
+        (args.bounds, "--bounds"),
+        (args.liveness, "--liveness"),
+        (args.refinement, "--refinement"),
+        (args.certificate.is_some(), "--certificate"),
+    ];
+    let Some((_, option)) = is_for_actors.iter().find(|(is_given, _)| *is_given) else {
+        return catalogue::select(&args.models, effort);
+    };
+    let has_no_actors = |pattern: &&String| {
+        let models = catalogue::select(std::slice::from_ref(pattern), Effort::Partial);
+        models.is_ok_and(|models| models.iter().all(|model| model.actors().is_none()))
+    };
+    if let Some(pattern) = args.models.iter().find(has_no_actors) {
+        return Err(format!("`{pattern}` names a model of a component: leave out {option}"));
+    }
+    let select = if args.liveness { catalogue::select_endings } else { catalogue::select };
+    let mut models = select(&args.models, effort)?;
+    models.retain(|model| model.actors().is_some());
+    Ok(models)
+}
+
 /// Lists or checks the named models or the custom one, or their mutants.
 fn check_selection(
     args: &CheckArgs,
-    custom: Option<Entry>,
+    custom: Option<ActorSystem>,
     mutant: Option<&AnyMutant>,
 ) -> Result<ExitCode, String> {
     let effort = match (args.list || args.mutants, args.deep) {
@@ -194,57 +223,57 @@ fn check_selection(
         (false, true) => Effort::Deep,
         (false, false) => Effort::Default,
     };
-    let Selection { components, others } = components::select(args)?;
-    let entries = match (&custom, others) {
-        (Some(entry), _) => vec![entry.clone()],
-        (None, None) => Vec::new(),
-        (None, Some(models)) if args.liveness => catalogue::select_endings(&models, effort)?,
-        (None, Some(models)) => catalogue::select(&models, effort)?,
+    let models = match custom.clone() {
+        Some(system) => vec![system.into()],
+        None => select(args, effort)?,
     };
+    let systems = Vec::from_iter(models.iter().filter_map(Model::actors).cloned());
     if args.bounds {
         say!(
             "{}\nNo single model has all the sizes of its row: see --list -v.",
-            bounds::table(&entries)
+            bounds::table(&systems)
         );
         return Ok(ExitCode::SUCCESS);
     }
-    let named = (!args.models.is_empty() || args.liveness).then_some(&entries[..]);
+    let are_named = !args.models.is_empty() || args.liveness;
+    let caught = || mutants::caught_by(are_named.then_some(&models));
     let screen = Screen::new(args.json).within(args.limits.start(custom.is_some()));
     if args.list {
         if args.mutants {
-            mutants::list(&mutants::listed(named, &components)?, args.json);
+            mutants::list(&caught()?, args.json);
         } else if args.json {
-            list::json(&entries, &components);
+            list::json(&models);
         } else {
-            list::text(&entries, &components, args.verbose);
+            list::text(&models, args.verbose);
         }
         return Ok(ExitCode::SUCCESS);
     }
     if !args.json {
         quick::say_what_is_left_out(&args.models);
     }
-    long_search::warn_unless_small(&entries, &components);
+    long_search::warn_unless_small(&models);
     if args.refinement {
-        return Ok(refinement::check(&mutants::of(named)?, args.verbose, args.json));
+        return Ok(refinement::check(caught()?, args.verbose, args.json));
     }
     if args.mutants {
-        return Ok(mutants::check_all(&mutants::listed(named, &components)?, screen, args.json));
+        return Ok(mutants::check_all(&caught()?, screen, args.json));
     }
     if args.liveness {
-        return Ok(endings::check(&entries, mutant, screen, args.verbose, args.json));
+        return Ok(endings::check(&systems, mutant, screen, args.verbose, args.json));
     }
     if let Some(mutant) = mutant {
-        if let Some(System { name, .. }) = components.first().filter(|_| named.is_some()) {
+        if let Some(component) = models.iter().find(|it| are_named && it.actors().is_none()) {
+            let name = component.name();
             return Err(format!("`{name}` has no such mutant: `--mutants --list` prints its own"));
         }
-        return Ok(mutants::check_one(mutant, named, screen, args));
+        return Ok(mutants::check_one(mutant, are_named.then_some(&systems), screen, args));
     }
-    if let Some(entry) = custom.filter(|_| !args.json) {
-        let system = entry.configuration() + &list::features(&entry);
+    if let Some(custom) = custom.filter(|_| !args.json) {
+        let system = custom.configuration() + &list::features(&custom);
         say!("{}", list::wrapped(&format!("Searching your system: {system}"), ""));
-        custom::caveat(&entry).inspect(|caveat| say!("{}", list::wrapped(caveat, "")));
+        custom::caveat(&custom).inspect(|caveat| say!("{}", list::wrapped(caveat, "")));
     } else if !args.json {
-        say!("{}", list::wrapped(&search::introduction(&entries, &components), ""));
+        say!("{}", list::wrapped(&search::introduction(&models), ""));
     }
-    search::check_models(args, &entries, &components, screen)
+    search::check_models(args, &models, screen)
 }

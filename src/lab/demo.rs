@@ -3,8 +3,8 @@
 use crate::cli::common::plan::Plan;
 use chainring::local::processes::{How, Processes};
 use chainring_client::Connection;
-use chainring_proofs::catalogue;
 use chainring_proofs::checker::run::{Options, grouped};
+use chainring_proofs::internal::catalogue;
 use redis::Commands;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};

@@ -11,6 +11,7 @@ use crate::lab::simulate::simulation;
 use crate::lab::table::count;
 use crate::lab::variant;
 use crate::lab::waiting;
+use chainring_proofs::internal::catalogue::HasSystem;
 use chainring_proofs::picture::{Picture, WIDTH};
 use clap::Args;
 use std::path::{Path, PathBuf};
@@ -97,7 +98,7 @@ pub fn draw(args: &DrawArgs) -> Result<ExitCode, String> {
     let variant = variant.ok_or("name a model, or a mutant")?; // clap asks for it
     let picture = match &args.path {
         Some(path) => variant.picture(path, None)?,
-        None if variant.entry().name.starts_with("walk-") => {
+        None if variant.system().name.starts_with("walk-") => {
             let what = "give the --path that `check --walk` has printed";
             return Err(format!("the system of a walk is too large to search: {what}"));
         }

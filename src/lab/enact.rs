@@ -16,8 +16,9 @@ mod stage;
 use crate::lab::mutant::{self, mechanism};
 use crate::lab::script;
 use chainring::config::{Cluster, Protocol};
-use chainring_proofs::mutants::{self, Mutant};
+use chainring_proofs::internal::catalogue::HasSystem;
 use chainring_proofs::picture::Picture;
+use chainring_proofs::runs::AnyMutant;
 use clap::Args;
 use stage::Stage;
 use std::collections::BTreeMap;
@@ -68,7 +69,7 @@ pub fn enact(args: &EnactArgs) -> Result<ExitCode, String> {
     };
     let lacking = mutant::options(args.program.as_deref(), lacks.mutant())?;
     let picture = scripted.map_or_else(|| script::counterexample(lacks), Ok)?;
-    let mutant = mutants::of(lacks);
+    let mutant = AnyMutant::from(lacks);
     say!("{}, on real nodes:", picture.title);
     match take(&mutant, &picture, args, lacking) {
         Ok(true) => say!("WRONG, as in the model: these operations are not linearizable\n"),
@@ -93,7 +94,7 @@ pub fn enact(args: &EnactArgs) -> Result<ExitCode, String> {
 
 /// Replays a run on nodes with these options. Returns whether clients saw a violation.
 fn take(
-    mutant: &Mutant,
+    mutant: &AnyMutant,
     picture: &Picture,
     args: &EnactArgs,
     options: Vec<String>,
@@ -101,7 +102,7 @@ fn take(
     let directory = tempfile::tempdir()
         .map_err(|error| format!("cannot create a temporary directory: {error}"))?;
     let program = args.program.clone();
-    let mut stage = Stage::set(&mutant.entry.cast(), program, options, directory.path())?;
+    let mut stage = Stage::set(&mutant.system().cast(), program, options, directory.path())?;
     stage.take(picture)?;
     Ok(stage.clients.are_wrong())
 }

@@ -22,6 +22,7 @@ use crate::lab::plain::Plain;
 use crate::lab::system::SystemArgs;
 use crate::lab::variant;
 use address::{Answer, INDEX, Model};
+use chainring_proofs::internal::catalogue::HasSystem;
 use clap::Args;
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpListener};
@@ -112,7 +113,7 @@ pub fn explore(args: &ExploreArgs) -> Result<ExitCode, String> {
     let addr = listener.local_addr().map_err(|error| cannot(&error))?;
     let server = Server::from_listener(listener, None).map_err(|error| cannot(&error))?;
     if let Some(Model::Actors(variant)) = &named {
-        long_search::warn_unless_small(std::slice::from_ref(variant.entry()), &[]);
+        long_search::warn_unless_small(&[variant.system().clone().into()]);
     }
     let page = match (named, path.as_deref()) {
         (None, _) | (Some(Model::Plain(_)), None) => None,

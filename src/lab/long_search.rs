@@ -1,8 +1,7 @@
 //! Warns before a search that takes long in an unoptimized program.
 
 use crate::cli::common::unoptimized;
-use chainring_proofs::catalogue::Entry;
-use chainring_proofs::components::System;
+use chainring_proofs::internal::catalogue::Model;
 use chainring_proofs::record;
 
 /// An unoptimized program searches so many states in about half a minute of CPU time.
@@ -14,10 +13,9 @@ pub fn warn() {
 }
 
 /// Warns, unless these models are recorded as small.
-pub fn warn_unless_small(entries: &[Entry], components: &[System]) {
-    let recorded = entries.iter().map(|entry| Some(record::of(entry.name)?.unique_states));
-    let pinned = components.iter().map(|system| Some(system.states));
-    let states: Option<usize> = recorded.chain(pinned).sum();
+pub fn warn_unless_small(models: &[Model]) {
+    let states: Option<usize> =
+        models.iter().map(|it| Some(record::of(it.name())?.unique_states)).sum();
     if states.is_none_or(|states| states > FEW_STATES) {
         warn();
     }

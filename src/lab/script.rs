@@ -9,7 +9,7 @@ use crate::cli::common::output;
 use crate::lab::mutant::mechanism;
 use chainring::files;
 use chainring_model::Mechanism;
-use chainring_proofs::mutants;
+use chainring_proofs::internal::catalogue::HasSystem;
 use chainring_proofs::picture::Picture;
 use chainring_proofs::runs::{AnyMutant, Variant};
 use std::path::Path;
@@ -35,8 +35,8 @@ pub fn write(lacks: Mechanism, file: &Path) -> Result<(), String> {
 }
 
 fn text(lacks: Mechanism, picture: &Picture) -> String {
-    let mutant = mutants::of(lacks);
-    let (name, falls, model) = (lacks.mutant(), mutant.falls.name(), mutant.entry.name);
+    let mutant = AnyMutant::from(lacks);
+    let (name, falls, model) = (lacks.mutant(), mutant.violates(), mutant.system().name);
     let steps: String = picture.steps().map(|step| format!("{step}\n")).collect();
     format!(
         "{FIRST}{name}\n// After these steps `{falls}` is violated in the model {model}.\n{steps}"
@@ -61,13 +61,13 @@ fn follow(text: &str) -> Result<(Mechanism, Picture), String> {
         format!("a script begins with `{FIRST}NAME`; `{me} check --mutant NAME --script FILE` writes one")
     })?;
     let lacks = mechanism(name.trim())?;
-    let mutant = mutants::of(lacks);
-    let (falls, model) = (mutant.falls.name(), mutant.entry.name);
-    let followed = mutant.entry.follow(Some(lacks), text, None);
+    let mutant = AnyMutant::from(lacks);
+    let (falls, model) = (mutant.violates(), mutant.system().name);
+    let followed = mutant.system().follow(Some(lacks.into()), text, None);
     if let Some(stuck) = followed.stuck {
         return Err(stuck);
     }
-    let sight = mutant.entry.look(Some(lacks), &followed.trace.path);
+    let sight = mutant.system().look(Some(lacks.into()), &followed.trace.path);
     let sight = sight.filter(|sight| sight.fallen.contains(&falls)).ok_or_else(|| {
         format!("where these steps end in {model}, `{falls}` is not violated: nothing can be shown")
     })?;

@@ -1,6 +1,6 @@
 //! The flags that describe a custom system, for `chainring check` and `chainring explore`.
 
-use chainring_proofs::catalogue::{Entry, custom};
+use chainring_proofs::internal::catalogue::{ActorSystem, custom};
 use clap::Args;
 
 const HEADING: &str = "Your own system (after `chain` or `ring`)";
@@ -38,7 +38,7 @@ pub struct SystemArgs {
 
 impl SystemArgs {
     /// Builds the custom model that the flags or a name describe, if they describe one.
-    pub fn entry(&self, models: &[String]) -> Result<Option<Entry>, String> {
+    pub fn entry(&self, models: &[String]) -> Result<Option<ActorSystem>, String> {
         let settings = self.settings();
         match models {
             _ if settings.is_empty() && !models.iter().any(|it| custom::is_custom(it)) => Ok(None),

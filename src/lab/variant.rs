@@ -1,7 +1,8 @@
 //! A model and a mutant, as a command line names them.
 
 use crate::cli::me;
-use chainring_proofs::catalogue;
+use chainring_proofs::internal::catalogue;
+use chainring_proofs::internal::catalogue::HasSystem;
 use chainring_proofs::runs::{AnyMutant, Variant};
 
 /// Returns whether `typed` is a mutant's name, perhaps with hyphens for its spaces.
@@ -27,12 +28,12 @@ pub fn named(model: Option<&str>, mutant: Option<&str>) -> Result<Option<Variant
     let mutant = mutant.map(self::mutant).transpose()?;
     let Some(model) = model else { return Ok(mutant.map(Variant::from)) };
     let entry = catalogue::find(model).ok_or_else(|| catalogue::unknown(model))?;
-    Ok(Some(Variant::new(entry, mutant)))
+    Ok(Some(entry.variant(mutant)))
 }
 
 /// Prints the commands that show a run.
 pub fn say_how_to_open(variant: &Variant, path: &str) {
-    say_how_to_open_run(variant.entry().name, variant.mutant().map(AnyMutant::name), path);
+    say_how_to_open_run(variant.system().name, variant.mutant().map(AnyMutant::name), path);
 }
 
 /// Prints the commands that show a run of any model.

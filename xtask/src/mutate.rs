@@ -33,7 +33,7 @@
 //!
 //! The score is of the unit tests, the default models of up to 50,000 states, the scripted runs,
 //! and 50 seeds of each simulation. The moves between chains, in `commands/`, meet only models.
-//! Function arguments are not mutated, nor are `mechanism.rs`,
+//! Function arguments are not mutated, nor are the lists of rules,
 //! `prune.rs`, `obsolete.rs`, `mutants.rs`, `shipped.rs`, `sources.rs` and `model/store/`.
 
 mod arms;

@@ -21,12 +21,16 @@
 //!   propose the same view. (These models have one coordinator. The coordinators' own models cover
 //!   consensus among several.)
 
+pub use crate::compat::chain_setup::liveness_models as models;
+
 use super::access::{
     Action, AnyActor, ChainModel, FIRST_EPOCH, ProofActor, SystemAccess, World, have_finished,
     newest,
 };
+use super::config::{
+    Client, Config, CrashTargets, Fault, Features, PermanentFaults, Retention, Stored,
+};
 use super::reductions::{awaits_end, measured};
-use super::setup::{Client, CrashTargets, Fault, PermanentFaults, Retention, Setup, Stored};
 use crate::checker::entry::{Entry, Steps};
 use crate::checker::liveness::{Deed, DeedOf, Fair};
 use crate::checker::model::Checked;
@@ -42,7 +46,7 @@ use stateright::actor::{ActorModelAction, Envelope, Id};
 
 type State<A> = CheckedState<A, History>;
 
-impl Setup {
+impl Config {
     /// Builds the liveness model, with its fairness assumptions and properties.
     pub(crate) fn node_fair(&self, mechanisms: Without) -> (ChainModel, Fair<ProofActor, History>) {
         self.build_fair(mechanisms)
@@ -85,7 +89,7 @@ impl Setup {
             let sent = Envelope { src: Id::from(0), dst: Id::from(1), msg };
             matches!(A::message(sent), Message::Views(coordinator::Msg::Ask(_)))
         });
-        if self.decoded().faulty_disk.is_some() {
+        if self.faulty_disk.is_some() {
             let this = self.clone();
             let is_open = move |state: &State<A>| this.is_undetected(&state.system);
             return (model, fair.claim(Claim::OlderCopiesFound, is_open));
@@ -143,7 +147,7 @@ impl Setup {
                     coordinator::Timer::Suspect(member) => {
                         let remains = |id: &Id| id != member && !state.suspects.contains(id);
                         let is_down = crashed[usize::from(*member)];
-                        self.may_be_suspected(*member)
+                        self.is_suspect(usize::from(*member))
                             && state.proposal.is_none()
                             && state.decided.chain.iter().any(remains)
                             && (is_down
@@ -158,10 +162,10 @@ impl Setup {
             },
             // The member that `min-copies` makes irremovable may crash only in the first view, and
             // never recovers.
-            ActorModelAction::Crash(_) if self.decoded().like_a_node => {
+            ActorModelAction::Crash(_) if self.features >= Features::LikeANode => {
                 newest(system).is_some_and(|view| view.epoch == FIRST_EPOCH)
             }
-            ActorModelAction::Recover(_) if self.decoded().like_a_node => false,
+            ActorModelAction::Recover(_) if self.features >= Features::LikeANode => false,
             _ => true,
         }
     }
@@ -185,10 +189,6 @@ impl Setup {
         view.epoch < FIRST_EPOCH + self.views
     }
 
-    fn may_be_suspected(&self, id: Id) -> bool {
-        self.decoded().may_suspect(usize::from(id))
-    }
-
     /// Returns whether weak fairness applies to an event.
     fn is_due<A: AnyActor>(&self, crashed: &[bool], deed: &DeedOf<A>) -> bool {
         use coordinator::{Msg::Heartbeat, Msg::Install, Timer::Suspect};
@@ -200,7 +200,7 @@ impl Setup {
             Deed::Recovers(id) => !self.absent.crashed || usize::from(*id) >= self.all_replicas(),
             // Messages always arrive here: the first probe for a rolled-back disk, and its reply,
             // stand in for the retries that would precede later heartbeats.
-            Deed::Arrives(_) if self.decoded().faulty_disk.is_some() => true,
+            Deed::Arrives(_) if self.faulty_disk.is_some() => true,
             // The last allowed heartbeat represents all later heartbeats, so it is delivered
             // infinitely often.
             Deed::Arrives(envelope) => {
@@ -242,8 +242,8 @@ fn has_stale_view(system: &impl SystemAccess) -> bool {
     })
 }
 
-fn entry(name: &'static str, about: &'static str, setup: Setup) -> Entry<Setup> {
-    Entry { steps: Steps::Fair, ..Entry::new(name, about, setup.in_batches()) }
+fn entry(name: &'static str, about: &'static str, config: Config) -> Entry<Config> {
+    Entry { steps: Steps::Fair, ..Entry::new(name, about, config.in_batches()) }
 }
 
 fn put(value: &str) -> Op {
@@ -251,17 +251,17 @@ fn put(value: &str) -> Op {
 }
 
 /// Returns the chain's liveness models.
-pub fn models() -> Vec<Entry<Setup>> {
+pub(crate) fn built_in() -> Vec<Entry<Config>> {
     [of_sound_chains(), of_outages()].concat()
 }
 
 /// Returns the models in which a member is down but needed for `min-copies`, or a disk was rolled
 /// back.
-fn of_outages() -> Vec<Entry<Setup>> {
+fn of_outages() -> Vec<Entry<Config>> {
     let absent = PermanentFaults { announcements: false, crashed: true };
-    let two = Setup { absent, ..Setup::new(2, [Client::new([Op::Increment(1)])]) };
+    let two = Config { absent, ..Config::new(2, [Client::new([Op::Increment(1)])]) };
     let two = two.like_a_node().teaching(8).views(1, 0);
-    let older = |place| Setup::new(3, []).like_a_node().faulty(place, Fault::WentBack);
+    let older = |place| Config::new(3, []).like_a_node().faulty(place, Fault::WentBack);
     vec![
         entry(
             "ends-copies-head",
@@ -271,7 +271,7 @@ fn of_outages() -> Vec<Entry<Setup>> {
         entry(
             "ends-copies-tail",
             "the tail dies, and the head transfers the state to the learner instead",
-            Setup { complaints: true, clients: Vec::new(), ..two }
+            Config { complaints: true, clients: Vec::new(), ..two }
                 .stored(Stored::Value)
                 .suspects([1])
                 .crashes(1, CrashTargets::Replica(1)),
@@ -281,7 +281,7 @@ fn of_outages() -> Vec<Entry<Setup>> {
     ]
 }
 
-fn of_sound_chains() -> Vec<Entry<Setup>> {
+fn of_sound_chains() -> Vec<Entry<Config>> {
     let one = || Client::new([Op::Increment(1)]);
     let announcements = PermanentFaults { announcements: true, crashed: false };
     let crashed = PermanentFaults { announcements: false, crashed: true };
@@ -289,54 +289,54 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
         entry(
             "ends-chain",
             "any message may be lost, and any actor may crash and come back: every operation ends",
-            Setup::new(2, [Client::new([Op::Increment(1), Op::Get]), Client::new([put("a")])])
+            Config::new(2, [Client::new([Op::Increment(1), Op::Get]), Client::new([put("a")])])
                 .crashes(1, CrashTargets::All),
         ),
         entry(
             "ends-chain-three",
             "message loss and a crash in a chain with a middle replica",
-            Setup::new(3, [Client::new([Op::Increment(1), Op::Get]).near(1)])
+            Config::new(3, [Client::new([Op::Increment(1), Op::Get]).near(1)])
                 .crashes(1, CrashTargets::All),
         ),
         entry(
             "ends-chain-full",
             "windows of one entry: a write that does not fit is retried until it does",
-            Setup { window: Some(1), ..Setup::new(2, [one(), one()]) },
+            Config { window: Some(1), ..Config::new(2, [one(), one()]) },
         ),
         entry(
             "ends-chain-full-crash",
             "windows of one entry, which a crash refills with a committed entry",
-            Setup { window: Some(1), ..Setup::new(2, [one(), one()]) }
+            Config { window: Some(1), ..Config::new(2, [one(), one()]) }
                 .crashes(1, CrashTargets::Replicas),
         ),
         entry(
             "ends-chain-lanes",
             "two request slots of one gateway: each retries its own operation",
-            Setup::new(1, [one().beside(one())]),
+            Config::new(1, [one().beside(one())]),
         ),
         entry(
             "ends-chain-views",
             "a member is suspected wrongly, is removed, and becomes a member again",
-            Setup::new(2, [one()]).views(1, 1).retaining(8),
+            Config::new(2, [one()]).views(1, 1).retaining(8),
         ),
         entry(
             "ends-chain-gone",
             "a member crashes and need not come back: it is suspected, and removed",
-            Setup { absent: crashed, ..Setup::new(3, [one()]) }
+            Config { absent: crashed, ..Config::new(3, [one()]) }
                 .views(1, 1)
                 .crashes(1, CrashTargets::Replicas),
         ),
         entry(
             "ends-chain-alone",
             "one of two members dies, and the survivor commits its log",
-            Setup { absent: crashed, ..Setup::new(2, [one()]) }
+            Config { absent: crashed, ..Config::new(2, [one()]) }
                 .views(1, 1)
                 .crashes(1, CrashTargets::Replicas),
         ),
         entry(
             "ends-chain-told",
             "view announcements are lost: heartbeats and gateways' queries recover them",
-            Setup { absent: announcements, ..Setup::new(2, [one()]) }
+            Config { absent: announcements, ..Config::new(2, [one()]) }
                 .views(1, 1)
                 .suspects([1])
                 .retaining(8),
@@ -344,7 +344,7 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
         entry(
             "ends-chain-back",
             "view announcements are lost, and a restarted gateway must query the view",
-            Setup { absent: announcements, ..Setup::new(2, [one()]) }
+            Config { absent: announcements, ..Config::new(2, [one()]) }
                 .views(1, 1)
                 .suspects([1])
                 .retaining(8)
@@ -353,7 +353,7 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
         entry(
             "ends-grow",
             "a learner fetches rows and changes, and it, the tail or the coordinator crashes",
-            Setup::new(1, [one()])
+            Config::new(1, [one()])
                 .stored(Stored::Value)
                 .teaching(1)
                 .views(1, 0)
@@ -362,12 +362,12 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
         entry(
             "ends-grow-join",
             "a new replica asks to join, copies the data, and becomes a member",
-            Setup::new(1, [one()]).joining(1).views(1, 0).crashes(1, CrashTargets::Coordinators),
+            Config::new(1, [one()]).joining(1).views(1, 0).crashes(1, CrashTargets::Coordinators),
         ),
         entry(
             "ends-return",
             "a removed member resumes from its old data, and rejoins",
-            Setup::new(1, [one()])
+            Config::new(1, [one()])
                 .stored(Stored::Away(Retention::All))
                 .teaching(2)
                 .retaining(8)

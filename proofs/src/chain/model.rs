@@ -3,28 +3,27 @@
 use super::access::{
     AnyActor, ChainModel, ProofStore, SystemAccess, World, decided, finished, installed, members,
 };
+use super::config::Config;
 use super::invariants::{leases_end, may_leave_early, nothing_given_up, of_chain};
 use super::reached::failover;
 use super::reductions::{Senders, arrives_unseen, may_come_now, measured};
-use super::setup::Setup;
 use crate::checker::checked::ActionOf;
 use crate::checker::intern::Interned;
 use crate::checker::memo::Remembered;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
-use crate::checker::run::{Options, Report, run};
 use crate::checker::state::{CheckedState, Saves, System, opened};
 use crate::claim::{Claim, without};
 use crate::history::{Decisions, History, Recorder};
 use crate::machine::INTACT;
 use crate::refinement::Mapping;
+use chainring_model::Without;
 use chainring_model::chain::Message;
 use chainring_model::internal::{Keeps, Rule};
-use chainring_model::{Mechanism, Without};
 use stateright::Property;
 use stateright::actor::{Envelope, Id};
 
-impl Setup {
+impl Config {
     /// Builds the model of a node's actor for this configuration, with its properties.
     pub(crate) fn node_model(&self, mechanisms: Without, pruning: Pruning) -> ChainModel {
         self.build(mechanisms, pruning)
@@ -55,7 +54,7 @@ impl Setup {
         };
         let model = model.refining(mapping, mechanisms).persisting_before_sending(may_leave_early);
         let reached = self.reached.iter().map(|reached| reached.property());
-        let reached = reached.chain(super::models::shows_failover(self).then(failover));
+        let reached = reached.chain(self.shows_failover.then(failover));
         reached.fold(model, Checked::property)
     }
 
@@ -70,7 +69,7 @@ impl Setup {
     {
         let mut model = model.crashes(self.crashes, self.mortal());
         model = model.processes(self.processes()).slow_disks(self.slow());
-        if self.decoded().all_disks_slow {
+        if self.all_disks_slow {
             model = model.slow_disks_everywhere();
         }
         if self.lossy {
@@ -111,7 +110,7 @@ impl Setup {
         if self.has_listener() {
             model = model.witness(record_step_with_listener);
         }
-        if self.is_unbounded() {
+        if self.is_unbounded {
             model = model.unbounded().pruning(Pruning::Off); // walks use no reductions
         }
         if !self.lossy {
@@ -141,7 +140,7 @@ impl Setup {
         claims.extend(self.is_rebootstrap_disputed().then(nothing_given_up));
         // Losing disks destroys copies, and may leave the chain stuck for good.
         let resting = [Claim::NoDeadEnd, Claim::Copies];
-        let not_claimed = match (self.disks_lost, self.ends_early) {
+        let not_claimed = match (self.disks_lost || self.faulty_disk.is_some(), self.ends_early) {
             (true, _) => &resting[..],
             (false, true) => &resting[..1],
             (false, false) => &[],
@@ -161,11 +160,6 @@ impl Setup {
             of_newest.count() > self.replicas
         };
         finished(world, state) && (!self.grows || joiners.any(is_known))
-    }
-
-    /// Model-checks this configuration, with the protocol mechanism `lacks` disabled if given.
-    pub fn check(&self, lacks: Option<Mechanism>, pruning: Pruning, options: &Options) -> Report {
-        run(|| self.node_model(Without(lacks), pruning), options)
     }
 }
 

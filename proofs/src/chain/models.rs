@@ -6,17 +6,17 @@ mod disks;
 mod shipped;
 mod unreduced;
 
-pub(super) use shipped::shows_failover;
+pub use crate::compat::chain_setup::all;
 
+use super::config::{Client, Config, Fault, Mortal, Since, Stored};
 use super::reached::Reached;
-use super::setup::{Client, Fault, Mortal, Setup, Since, Stored};
 use crate::checker::crash_points::Order;
 use crate::checker::entry::{Entry, Steps};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Op, Value};
 
 /// A model of the chain.
-type Named = Entry<Setup>;
+type Named = Entry<Config>;
 
 /// The models whose single operations are sent as they are, as programs of earlier releases send
 /// them. All other models send each as a batch, as nodes do.
@@ -34,7 +34,7 @@ const OF_OPERATIONS: &[&str] = &[
 ];
 
 /// Returns every model of the chain.
-pub fn all() -> Vec<Named> {
+pub(crate) fn built_in() -> Vec<Named> {
     // Use function pointers, because inlining all these functions here makes compilation slow.
     let families: &[fn() -> Vec<Named>] = &[
         reads,
@@ -76,13 +76,13 @@ pub fn all() -> Vec<Named> {
     ];
     let sent = |entry: Named| match OF_OPERATIONS.contains(&entry.name) {
         true => entry,
-        false => entry.map(Setup::in_batches),
+        false => entry.map(Config::in_batches),
     };
     families.iter().flat_map(|family| family()).map(sent).collect()
 }
 
-fn entry(name: &'static str, about: &'static str, setup: Setup) -> Named {
-    Entry::new(name, about, setup)
+fn entry(name: &'static str, about: &'static str, config: Config) -> Named {
+    Entry::new(name, about, config)
 }
 
 fn put(value: &str) -> Op {
@@ -93,27 +93,28 @@ fn swap(expected: &str, new: &str) -> Op {
     Op::CompareAndSwap { expected: expected.into(), new: Value::from(new) }
 }
 
-/// Returns a setup with four operations: two clients each do a put and a get.
-fn four() -> Setup {
-    Setup::new(3, [Client::new([put("a"), Op::Get]).near(0), Client::new([put("b"), Op::Get])])
+/// Returns a configuration with four operations: two clients each do a put and a get.
+fn four() -> Config {
+    Config::new(3, [Client::new([put("a"), Op::Get]).near(0), Client::new([put("b"), Op::Get])])
 }
 
-/// Returns a setup with three operations: two clients each do a put, and one then does a get.
-fn three() -> Setup {
-    Setup::new(3, [Client::new([put("a"), Op::Get]).near(0), Client::new([put("b")])])
+/// Returns a configuration with three operations: two clients each do a put, and one then does a
+/// get.
+fn three() -> Config {
+    Config::new(3, [Client::new([put("a"), Op::Get]).near(0), Client::new([put("b")])])
 }
 
 fn four_crash(name: &'static str, mortal: Mortal) -> Named {
     use Reached::{HeadLost, MiddleLost, ReadFound, RecoveredAndServed, TailLost};
-    let setup = four().views(1, 1).crashes(1, mortal);
-    let setup = setup.reached([ReadFound, HeadLost, MiddleLost, TailLost, RecoveredAndServed]);
-    entry(name, "two who put and get, a view change, and a crash", setup).partial()
+    let config = four().views(1, 1).crashes(1, mortal);
+    let config = config.reached([ReadFound, HeadLost, MiddleLost, TailLost, RecoveredAndServed]);
+    entry(name, "two who put and get, a view change, and a crash", config).partial()
 }
 
 fn twice(name: &'static str, suspects: [usize; 2], lost: [Reached; 2]) -> Named {
-    let setup = three().views(1, 2).suspects(suspects);
-    let setup = setup.reached(lost).reached([Reached::ReadFound, Reached::RemovedUnaware]);
-    entry(name, "two who put, of which one then gets, and two view changes", setup).partial()
+    let config = three().views(1, 2).suspects(suspects);
+    let config = config.reached(lost).reached([Reached::ReadFound, Reached::RemovedUnaware]);
+    entry(name, "two who put, of which one then gets, and two view changes", config).partial()
 }
 
 /// Returns the models of read policies and key listings.
@@ -123,14 +124,14 @@ fn reads() -> Vec<Named> {
         entry(
             "chain-one",
             "a chain of one commits when its own disk has synced",
-            Setup::new(1, [Client::new([Op::Increment(1), Op::Get]), Client::new([put("a")])])
+            Config::new(1, [Client::new([Op::Increment(1), Op::Get]), Client::new([put("a")])])
                 .crashes(1, Mortal::All)
                 .reached([ReadFound, Acknowledged, RecoveredAndServed, GivenUp]),
         ),
         entry(
             "chain-reads",
             "clean reads at every replica, dirty reads through the tail",
-            Setup::new(
+            Config::new(
                 3,
                 [Client::new([put("a"), Op::Get]).near(0), Client::new([Op::Get, Op::Get]).near(1)],
             )
@@ -139,7 +140,7 @@ fn reads() -> Vec<Named> {
         entry(
             "chain-reads-tail",
             "reads at the tail alone, as the client asks",
-            Setup::new(
+            Config::new(
                 3,
                 [
                     Client::new([put("a"), Op::Get]).near(0).reading(Reads::Tail),
@@ -152,7 +153,7 @@ fn reads() -> Vec<Named> {
             "chain-list",
             "two who write a key, and list all keys from any replica: what was acknowledged is \
              there",
-            Setup::new(
+            Config::new(
                 3,
                 [
                     Client::new([put("a"), Op::Get]).listing(8),
@@ -164,7 +165,7 @@ fn reads() -> Vec<Named> {
         entry(
             "chain-list-size",
             "one writes a key, another deletes it, and both count all keys",
-            Setup::new(
+            Config::new(
                 3,
                 [
                     Client::new([put("a"), Op::Get]).listing(0),
@@ -176,7 +177,7 @@ fn reads() -> Vec<Named> {
         entry(
             "chain-list-page",
             "a client deletes the last key of a full page, and lists it",
-            Setup::new(2, [Client::new([Op::Delete, Op::Get]).on(0, "y").listing(2)])
+            Config::new(2, [Client::new([Op::Delete, Op::Get]).on(0, "y").listing(2)])
                 .stored(Stored::Values)
                 .reached([Listed, ListingForwarded]),
         ),
@@ -207,14 +208,14 @@ fn writers() -> Vec<Named> {
         entry(
             "chain-crash-head",
             "one who writes and reads at the middle, and the head forgets what it has said",
-            Setup::new(3, [Client::new([put("a"), Op::Get]).near(1)])
+            Config::new(3, [Client::new([put("a"), Op::Get]).near(1)])
                 .crashes(1, Mortal::Replica(0))
                 .reached([ReadFound, DirtyForwarded, RecoveredAndServed]),
         ),
         entry(
             "chain-keys",
             "two keys, whose histories are judged one by one",
-            Setup::new(
+            Config::new(
                 3,
                 [
                     Client::new([put("a"), Op::Get]).near(1),
@@ -229,8 +230,8 @@ fn writers() -> Vec<Named> {
 /// Returns the models in which a crash loses disk writes that are not yet synced.
 fn syncs() -> Vec<Named> {
     use Reached::*;
-    let two = || Setup::new(2, [Client::new([put("a"), Op::Get]), Client::new([put("b")])]);
-    let of = |replicas| Setup::new(replicas, [Client::new([put("a")]), Client::new([put("b")])]);
+    let two = || Config::new(2, [Client::new([put("a"), Op::Get]), Client::new([put("b")])]);
+    let of = |replicas| Config::new(replicas, [Client::new([put("a")]), Client::new([put("b")])]);
     vec![
         entry(
             "sync-two",
@@ -258,9 +259,12 @@ fn syncs() -> Vec<Named> {
             ..entry(
                 "sync-lossy",
                 "any message may be lost for good, and a crash takes back what was committed",
-                Setup { lossy: true, ..Setup::new(2, [Client::new([Op::Increment(1), Op::Get])]) }
-                    .crashes(1, Mortal::Replicas)
-                    .reached([ReadFound, RecoveredAndServed]),
+                Config {
+                    lossy: true,
+                    ..Config::new(2, [Client::new([Op::Increment(1), Op::Get])])
+                }
+                .crashes(1, Mortal::Replicas)
+                .reached([ReadFound, RecoveredAndServed]),
             )
         },
         Entry {
@@ -268,7 +272,7 @@ fn syncs() -> Vec<Named> {
             ..entry(
                 "sync-full",
                 "windows of one entry, and a crash fills one again with what was committed",
-                Setup { lossy: true, window: Some(1), ..of(2) }
+                Config { lossy: true, window: Some(1), ..of(2) }
                     .crashes(1, Mortal::Replicas)
                     .reached([WindowFull, AllAgree, RecoveredAndServed]),
             )
@@ -283,7 +287,7 @@ fn syncs_with_views() -> Vec<Named> {
         entry(
             "sync-grow",
             "a chain of two teaches a learner, and a crash takes back what its tail has committed",
-            Setup::new(2, [Client::new([Op::Increment(1), Op::Get])])
+            Config::new(2, [Client::new([Op::Increment(1), Op::Get])])
                 .teaching(1)
                 .views(1, 1)
                 .without_suspects()
@@ -294,7 +298,7 @@ fn syncs_with_views() -> Vec<Named> {
             "sync-return",
             "a learner that has committed entries forgets that in a crash, and hears what they \
              changed",
-            Setup::new(1, [Client::new([Op::Increment(1)]), Client::new([Op::Increment(1)])])
+            Config::new(1, [Client::new([Op::Increment(1)]), Client::new([Op::Increment(1)])])
                 .teaching(1)
                 .retaining(8)
                 .views(1, 1)
@@ -305,26 +309,38 @@ fn syncs_with_views() -> Vec<Named> {
         entry(
             "sync-late",
             "replicas hear late what their disks have, also behind a view or a handover",
-            Setup { hears_late: true, ..Setup::new(2, [Client::new([Op::Increment(1), Op::Get])]) }
-                .views(1, 1)
-                .crashes(1, Mortal::Replicas)
-                .reached([ReadFound, HeadLost, TailLost, RecoveredAndServed]),
+            Config {
+                hears_late: true,
+                ..Config::new(2, [Client::new([Op::Increment(1), Op::Get])])
+            }
+            .views(1, 1)
+            .crashes(1, Mortal::Replicas)
+            .reached([ReadFound, HeadLost, TailLost, RecoveredAndServed]),
         ),
         entry(
             "sync-late-grow",
             "the same of a chain of one that teaches a learner",
-            Setup { hears_late: true, ..Setup::new(1, [Client::new([Op::Increment(1), Op::Get])]) }
-                .stored(Stored::Value)
-                .teaching(1)
-                .views(1, 1)
-                .suspects([1])
-                .crashes(1, Mortal::Replicas)
-                .reached([ReadFound, Appended, LearnerDropped, HandedOver, RecoveredAndServed]),
+            Config {
+                hears_late: true,
+                ..Config::new(1, [Client::new([Op::Increment(1), Op::Get])])
+            }
+            .stored(Stored::Value)
+            .teaching(1)
+            .views(1, 1)
+            .suspects([1])
+            .crashes(1, Mortal::Replicas)
+            .reached([
+                ReadFound,
+                Appended,
+                LearnerDropped,
+                HandedOver,
+                RecoveredAndServed,
+            ]),
         ),
         entry(
             "sync-lost",
             "a tail has what its head has lost: it is read, and a learner is taught, all the same",
-            Setup::new(2, [Client::new([Op::Get, Op::Increment(1)])])
+            Config::new(2, [Client::new([Op::Get, Op::Increment(1)])])
                 .stored(Stored::Lost)
                 .teaching(1)
                 .views(1, 1)
@@ -334,7 +350,7 @@ fn syncs_with_views() -> Vec<Named> {
         entry(
             "sync-views",
             "the same with a view change",
-            Setup::new(3, [Client::new([put("a")]), Client::new([put("b")])])
+            Config::new(3, [Client::new([put("a")]), Client::new([put("b")])])
                 .views(1, 1)
                 .crashes(1, Mortal::Replicas)
                 .reached([HeadLost, MiddleLost, TailLost, RecoveredAndServed]),
@@ -349,7 +365,7 @@ fn syncs_of_coordinators() -> Vec<Named> {
     vec![entry(
         "sync-council",
         "a crash takes back which view a coordinator has decided, unless its disk has that",
-        Setup { slow_council: true, ..Setup::new(2, [Client::new([put("a")])]) }
+        Config { slow_council: true, ..Config::new(2, [Client::new([put("a")])]) }
             .views(1, 1)
             .slow_leases(0)
             .crashes(1, Mortal::Coordinators)
@@ -364,7 +380,7 @@ fn competitors() -> Vec<Named> {
         entry(
             "chain-compete",
             "create, compare-and-swap and delete compete",
-            Setup::new(
+            Config::new(
                 3,
                 [
                     Client::new([Op::Create("1".into()), swap("1", "5")]),
@@ -382,7 +398,7 @@ fn competitors() -> Vec<Named> {
         entry(
             "chain-count",
             "increments and updates compete: an outcome shows what was applied twice",
-            Setup::new(
+            Config::new(
                 2,
                 [
                     Client::new([Op::Increment(1), Op::Update("7".into())]),
@@ -395,7 +411,7 @@ fn competitors() -> Vec<Named> {
         entry(
             "chain-lanes",
             "two lanes of one gateway side by side, and a crash of any actor",
-            Setup::new(
+            Config::new(
                 2,
                 [Client::new([Op::Increment(1), Op::Get]).beside(Client::new([Op::Increment(1)]))],
             )
@@ -411,7 +427,7 @@ fn competitors() -> Vec<Named> {
         entry(
             "chain-lanes-views",
             "two lanes of one gateway on a key each, and a view change",
-            Setup::new(
+            Config::new(
                 2,
                 [Client::new([Op::Increment(1)]).beside(Client::new([put("7")]).on(0, "y"))],
             )
@@ -429,9 +445,9 @@ fn outcomes() -> Vec<Named> {
         entry(
             "chain-unknown",
             "deadlines pass at any moment, and clients go on",
-            Setup {
+            Config {
                 deadlines: true,
-                ..Setup::new(
+                ..Config::new(
                     2,
                     [
                         Client::new([Op::Increment(1), Op::Increment(1), Op::Get]),
@@ -444,9 +460,12 @@ fn outcomes() -> Vec<Named> {
         entry(
             "chain-redirect",
             "gateways begin with an older view and are redirected",
-            Setup {
+            Config {
                 stale_gateways: true,
-                ..Setup::new(2, [Client::new([put("a"), Op::Get]).near(0), Client::new([put("b")])])
+                ..Config::new(
+                    2,
+                    [Client::new([put("a"), Op::Get]).near(0), Client::new([put("b")])],
+                )
             }
             .crashes(1, Mortal::Gateways)
             .reached([ReadFound, Redirected, RecoveredAndServed]),
@@ -463,8 +482,11 @@ fn lossy() -> Vec<Named> {
             ..entry(
                 "chain-lossy",
                 "any message may be lost for good: what is sent again keeps things going",
-                Setup { lossy: true, ..Setup::new(2, [Client::new([Op::Increment(1), Op::Get])]) }
-                    .reached([ReadFound, Acknowledged, DuplicateAnswered]),
+                Config {
+                    lossy: true,
+                    ..Config::new(2, [Client::new([Op::Increment(1), Op::Get])])
+                }
+                .reached([ReadFound, Acknowledged, DuplicateAnswered]),
             )
         },
         Entry {
@@ -472,7 +494,7 @@ fn lossy() -> Vec<Named> {
             ..entry(
                 "chain-resume",
                 "any message may be lost for good, and any actor may crash",
-                Setup { lossy: true, ..Setup::new(2, [Client::new([Op::Increment(1)])]) }
+                Config { lossy: true, ..Config::new(2, [Client::new([Op::Increment(1)])]) }
                     .crashes(1, Mortal::All)
                     .reached([Acknowledged, RecoveredAndServed]),
             )
@@ -482,10 +504,10 @@ fn lossy() -> Vec<Named> {
             ..entry(
                 "chain-full",
                 "windows of one entry: what does not fit waits, and is logged later",
-                Setup {
+                Config {
                     lossy: true,
                     window: Some(1),
-                    ..Setup::new(
+                    ..Config::new(
                         2,
                         [Client::new([Op::Increment(1)]), Client::new([Op::Increment(1)])],
                     )
@@ -498,7 +520,7 @@ fn lossy() -> Vec<Named> {
             ..entry(
                 "chain-torn",
                 "crashes between any two commands of a step: persist, then speak",
-                Setup::new(2, [Client::new([put("a"), Op::Get]).near(0)])
+                Config::new(2, [Client::new([put("a"), Op::Get]).near(0)])
                     .crashes(1, Mortal::All)
                     .reached([ReadFound, RecoveredAndServed, GivenUp]),
             )
@@ -528,7 +550,7 @@ fn views() -> Vec<Named> {
         entry(
             "chain-views-crash",
             "a view change, and a crash of any replica, gateway or coordinator",
-            Setup::new(3, [Client::new([Op::Increment(1), Op::Get]).near(0)])
+            Config::new(3, [Client::new([Op::Increment(1), Op::Get]).near(0)])
                 .views(1, 1)
                 .crashes(1, Mortal::All)
                 .reached([ReadFound, HeadLost, MiddleLost, TailLost, RecoveredAndServed]),
@@ -536,7 +558,7 @@ fn views() -> Vec<Named> {
         entry(
             "chain-views-node",
             "a view change, and a crash of any node: its replica, gateway and coordinator at once",
-            Setup::new(
+            Config::new(
                 2,
                 [Client::new([Op::Increment(1), Op::Get]).near(1), Client::new([put("a")])],
             )
@@ -561,19 +583,19 @@ fn views() -> Vec<Named> {
 /// Builds a model with three coordinators, leases, and one crash among the `mortal` actors.
 fn council_crash(name: &'static str, about: &'static str, mortal: Mortal) -> Named {
     use Reached::*;
-    let setup = Setup::new(2, [Client::new([put("a"), Op::Get]).near(1)])
+    let config = Config::new(2, [Client::new([put("a"), Op::Get]).near(1)])
         .views(3, 1)
         .suspects([1])
         .slow_leases(0)
         .crashes(1, mortal)
         .reached([ReadFound, TailLost, RemovedUnaware, VoteWaits, RecoveredAndServed]);
-    entry(name, about, Setup { ends_early: true, ..setup }).partial()
+    entry(name, about, Config { ends_early: true, ..config }).partial()
 }
 
-/// Returns a setup in which a client writes, and then reads from a tail that may be paused.
-fn paused() -> Setup {
+/// Returns a configuration in which a client writes, and then reads from a tail that may be paused.
+fn paused() -> Config {
     use Reached::*;
-    Setup::new(2, [Client::new([put("a"), Op::Get]).near(1)])
+    Config::new(2, [Client::new([put("a"), Op::Get]).near(1)])
         .suspects([1])
         .slow_leases(0)
         .reached([ReadFound, TailLost, RemovedUnaware, LeaseLapsed, VoteWaits])
@@ -586,7 +608,7 @@ fn leases() -> Vec<Named> {
         entry(
             "chain-lease",
             "a paused reader in a chain of two: its lease has lapsed before it is left out",
-            Setup::new(
+            Config::new(
                 2,
                 [Client::new([put("a"), Op::Get]), Client::new([Op::Get, Op::Get]).near(1)],
             )
@@ -604,7 +626,7 @@ fn leases() -> Vec<Named> {
         entry(
             "chain-list-lease",
             "a member that is left out, and does not know it, lists nothing any more",
-            Setup::new(2, [Client::new([put("a"), Op::Get]).listing(8)])
+            Config::new(2, [Client::new([put("a"), Op::Get]).listing(8)])
                 .views(1, 1)
                 .slow_leases(0)
                 .reached([
@@ -619,7 +641,7 @@ fn leases() -> Vec<Named> {
         entry(
             "chain-lease-crash",
             "the same with a crash of a replica or of the coordinator",
-            Setup::new(2, [Client::new([put("a")]), Client::new([Op::Get, Op::Get]).near(1)])
+            Config::new(2, [Client::new([put("a")]), Client::new([Op::Get, Op::Get]).near(1)])
                 .views(1, 1)
                 .suspects([1])
                 .slow_leases(0)
@@ -636,7 +658,7 @@ fn paused_readers() -> Vec<Named> {
         entry(
             "chain-lease-tail",
             "a client that reads at the tail alone, which is paused",
-            Setup::new(2, [Client::new([put("a"), Op::Get]).near(1).reading(Reads::Tail)])
+            Config::new(2, [Client::new([put("a"), Op::Get]).near(1).reading(Reads::Tail)])
                 .views(1, 1)
                 .suspects([1])
                 .slow_leases(0)
@@ -682,7 +704,7 @@ fn paused_readers() -> Vec<Named> {
         entry(
             "chain-views-leases",
             "a member whose lease was granted in one view is left out by the next but one",
-            Setup::new(3, [Client::new([put("a"), Op::Get]).near(1)])
+            Config::new(3, [Client::new([put("a"), Op::Get]).near(1)])
                 .views(1, 2)
                 .suspects([1, 2])
                 .reached([ReadFound, MiddleLost, TailLost, RemovedUnaware, VoteWaits]),
@@ -696,8 +718,8 @@ fn paused_readers() -> Vec<Named> {
 fn council_of_one_crash() -> Vec<Named> {
     use Reached::*;
     let crash = |place, rounds| {
-        let setup = paused().views(3, 1).rounds(rounds).crashes(1, Mortal::Coordinator(place));
-        setup.reached([RecoveredAndServed, ForgottenGrantAwaited, VoteAgainstLease])
+        let config = paused().views(3, 1).rounds(rounds).crashes(1, Mortal::Coordinator(place));
+        config.reached([RecoveredAndServed, ForgottenGrantAwaited, VoteAgainstLease])
     };
     vec![
         entry(
@@ -709,14 +731,14 @@ fn council_of_one_crash() -> Vec<Named> {
         entry(
             "chain-lease-proposer",
             "the coordinator that suspects a paused replica crashes, and begins a second ballot",
-            Setup { ends_early: true, ..crash(0, 2) },
+            Config { ends_early: true, ..crash(0, 2) },
         )
         .deep(),
         entry(
             "chain-lease-each",
             "two of three coordinators have granted a paused replica a heartbeat each, which makes \
              no lease, and one of them is lost",
-            Setup::new(2, [])
+            Config::new(2, [])
                 .views(3, 1)
                 .suspects([1])
                 .rounds(1)
@@ -728,7 +750,7 @@ fn council_of_one_crash() -> Vec<Named> {
             "chain-lease-overtaken",
             "the same, and a ballot of the lost one comes to a coordinator that has voted: its \
              vote is still against the lease",
-            Setup::new(2, [])
+            Config::new(2, [])
                 .views(3, 1)
                 .suspects([1])
                 .rounds(1)
@@ -743,11 +765,11 @@ fn council_of_one_crash() -> Vec<Named> {
 /// check leases without clients, which keeps them small enough for several ballots.
 fn rivals() -> Vec<Named> {
     use Reached::*;
-    let swift = |setup| Setup { swift_leases: true, ..setup };
+    let swift = |config| Config { swift_leases: true, ..config };
     let duel = |rounds| {
-        let setup = Setup::new(2, []).views(3, 1).suspects([1]).rival(0).rounds(rounds);
-        let setup = setup.slow_leases(0).reached([RemovedUnaware, LeaseLapsed, VoteWaits]);
-        setup.reached([VoteAgainstLease, VotesDiffer])
+        let config = Config::new(2, []).views(3, 1).suspects([1]).rival(0).rounds(rounds);
+        let config = config.slow_leases(0).reached([RemovedUnaware, LeaseLapsed, VoteWaits]);
+        config.reached([VoteAgainstLease, VotesDiffer])
     };
     vec![
         entry(
@@ -784,7 +806,7 @@ fn copies() -> Vec<Named> {
         entry(
             "copies",
             "two copies are kept of three, whoever is suspected in two view changes",
-            Setup::new(3, [Client::new([put("a"), Op::Get]).near(1)])
+            Config::new(3, [Client::new([put("a"), Op::Get]).near(1)])
                 .copies(2)
                 .views(1, 2)
                 .reached([ReadFound, HeadLost, MiddleLost, TailLost, KeptForCopies]),
@@ -792,7 +814,7 @@ fn copies() -> Vec<Named> {
         entry(
             "copies-crash",
             "the same with a crash of any member or the coordinator, and one view change",
-            Setup::new(3, [Client::new([put("a"), Op::Get]).near(0)])
+            Config::new(3, [Client::new([put("a"), Op::Get]).near(0)])
                 .copies(2)
                 .views(1, 1)
                 .crashes(1, Mortal::Members)
@@ -801,7 +823,7 @@ fn copies() -> Vec<Named> {
         entry(
             "copies-return",
             "a tail is removed, and returns, while anyone is suspected",
-            Setup::new(3, [Client::new([Op::Increment(1)])])
+            Config::new(3, [Client::new([Op::Increment(1)])])
                 .copies(2)
                 .views(1, 3)
                 .suspects([1, 2])
@@ -811,9 +833,9 @@ fn copies() -> Vec<Named> {
             "copies-lax",
             "three coordinators, of which the one that suspects would keep one copy, and the \
              others two",
-            Setup {
+            Config {
                 lax: true,
-                ..Setup::new(2, [Client::new([put("a"), put("b")])]).copies(2).views(3, 1)
+                ..Config::new(2, [Client::new([put("a"), put("b")])]).copies(2).views(3, 1)
             }
             .suspects([1])
             .reached([AllAgree]),
@@ -821,7 +843,7 @@ fn copies() -> Vec<Named> {
         entry(
             "copies-reform",
             "an operator gives two of three up, at any time, and anyone is suspected beside",
-            Setup::new(3, [Client::new([put("a"), Op::Get])])
+            Config::new(3, [Client::new([put("a"), Op::Get])])
                 .copies(2)
                 .giving_up([1, 2])
                 .views(1, 1)
@@ -830,7 +852,7 @@ fn copies() -> Vec<Named> {
         entry(
             "copies-again",
             "an operator gives one of two up, which lives and joins again: then both are kept",
-            Setup::new(2, [Client::new([put("a")])])
+            Config::new(2, [Client::new([put("a")])])
                 .copies(2)
                 .giving_up([1])
                 .views(1, 4)
@@ -841,10 +863,10 @@ fn copies() -> Vec<Named> {
             "copies-gateway",
             "a gateway waits for more copies than the others keep, and a member is left out: at its \
              deadline an update is unknown if it was sent before, and denied if it never was",
-            Setup {
+            Config {
                 deadlines: true,
                 wary_gateways: true,
-                ..Setup::new(2, [Client::new([Op::Increment(1), Op::Increment(1)])])
+                ..Config::new(2, [Client::new([Op::Increment(1), Op::Increment(1)])])
             }
             .views(1, 1)
             .suspects([1])
@@ -858,7 +880,7 @@ fn copies() -> Vec<Named> {
 fn outages() -> Vec<Named> {
     use Reached::*;
     let two =
-        || Setup::new(2, [Client::new([Op::Increment(1), Op::Get])]).like_a_node().teaching(8);
+        || Config::new(2, [Client::new([Op::Increment(1), Op::Get])]).like_a_node().teaching(8);
     vec![
         entry(
             "copies-head",
@@ -873,7 +895,7 @@ fn outages() -> Vec<Named> {
         entry(
             "copies-tail",
             "a tail is suspected, rightly or wrongly, and moved to the front: the head teaches",
-            Setup { complaints: true, ..two() }
+            Config { complaints: true, ..two() }
                 .views(1, 2)
                 .suspects([1])
                 .reached([ReadFound, Appended, HandedOver]),
@@ -890,7 +912,7 @@ fn faulty_disks() -> Vec<Named> {
         entry(
             "copies-probes",
             "members probe each other, and a crash takes back what was not synced: none stops",
-            Setup::new(2, [one()])
+            Config::new(2, [one()])
                 .like_a_node()
                 .crashes(2, Mortal::Replicas)
                 .reached([RecoveredAndServed]),
@@ -898,7 +920,7 @@ fn faulty_disks() -> Vec<Named> {
         entry(
             "chain-older-head",
             "a head starts with a disk that lacks a committed entry, and logs another one there",
-            Setup::new(3, [reader])
+            Config::new(3, [reader])
                 .like_a_node()
                 .faulty(0, Fault::WentBack)
                 .views(1, 1)
@@ -908,12 +930,16 @@ fn faulty_disks() -> Vec<Named> {
         entry(
             "return-differs",
             "a member is told at any time that its rows differ: it returns with the tail's",
-            Setup::new(3, [one()]).retaining(8).faulty(1, Fault::Differs).views(1, 3).suspects([1]),
+            Config::new(3, [one()])
+                .retaining(8)
+                .faulty(1, Fault::Differs)
+                .views(1, 3)
+                .suspects([1]),
         ),
         entry(
             "return-differs-late",
             "the same while the coordinator removes any member: a view may keep the one that differs",
-            Setup::new(3, []).faulty(1, Fault::Differs).views(1, 3).suspects([1, 2]),
+            Config::new(3, []).faulty(1, Fault::Differs).views(1, 3).suspects([1, 2]),
         ),
     ]
 }
@@ -926,7 +952,7 @@ fn begins_anew() -> Vec<Named> {
             "chain-anew",
             "an operator says that the only member is lost, which may be wrong: the chain begins \
              anew from an old disk",
-            Setup::new(1, [Client::new([put("a"), Op::Get]), Client::new([Op::Get])])
+            Config::new(1, [Client::new([put("a"), Op::Get]), Client::new([Op::Get])])
                 .anew()
                 .reached([ReadFound, BegunAnew]),
         ),
@@ -934,9 +960,9 @@ fn begins_anew() -> Vec<Named> {
             "chain-anew-heard",
             "an operator says that the only member is lost, and two of three coordinators hear it: \
              nothing begins anew",
-            Setup {
+            Config {
                 ends_early: true,
-                ..Setup::new(1, [Client::new([put("a")])]).anew().views(3, 1).suspects([0])
+                ..Config::new(1, [Client::new([put("a")])]).anew().views(3, 1).suspects([0])
             }
             .reached([VoteWaits]),
         ),
@@ -944,7 +970,7 @@ fn begins_anew() -> Vec<Named> {
             "return-anew",
             "a chain begins anew from an old disk, and the member that was lost returns with its \
              own",
-            Setup::new(1, [Client::new([Op::Increment(1), Op::Get])])
+            Config::new(1, [Client::new([Op::Increment(1), Op::Get])])
                 .anew()
                 .stored(Stored::Away(Since::All))
                 .joining(8)
@@ -964,7 +990,7 @@ fn waits() -> Vec<Named> {
         entry(
             "grow-copies",
             "a chain of one is to keep two copies: updates wait until its learner is a member",
-            Setup::new(1, [Client::new([Op::Increment(1), Op::Get])])
+            Config::new(1, [Client::new([Op::Increment(1), Op::Get])])
                 .copies(2)
                 .stored(Stored::Value)
                 .teaching(1)
@@ -975,9 +1001,9 @@ fn waits() -> Vec<Named> {
         entry(
             "grow-copies-deadlines",
             "the same, where deadlines pass at any moment, and the learner may be dropped",
-            Setup {
+            Config {
                 deadlines: true,
-                ..Setup::new(1, [Client::new([Op::Increment(1), Op::Increment(1), Op::Get])])
+                ..Config::new(1, [Client::new([Op::Increment(1), Op::Increment(1), Op::Get])])
             }
             .copies(2)
             .stored(Stored::Value)
@@ -989,7 +1015,7 @@ fn waits() -> Vec<Named> {
         entry(
             "chain-return-tail",
             "a tail is removed, returns and is a member again",
-            Setup::new(2, [Client::new([Op::Increment(1), Op::Get])])
+            Config::new(2, [Client::new([Op::Increment(1), Op::Get])])
                 .views(1, 3)
                 .suspects([1])
                 .reached([ReadFound, TailLost, Returned]),
@@ -997,7 +1023,7 @@ fn waits() -> Vec<Named> {
         entry(
             "chain-return-head",
             "a head is removed, returns and is a member again",
-            Setup::new(2, [Client::new([Op::Increment(1), Op::Get])])
+            Config::new(2, [Client::new([Op::Increment(1), Op::Get])])
                 .views(1, 3)
                 .suspects([0])
                 .reached([ReadFound, HeadLost, Returned]),
@@ -1005,7 +1031,7 @@ fn waits() -> Vec<Named> {
         entry(
             "chain-leave",
             "an operator tells a tail to leave and to join, again and again",
-            Setup::new(2, [Client::new([Op::Increment(1), Op::Get])])
+            Config::new(2, [Client::new([Op::Increment(1), Op::Get])])
                 .views(1, 3)
                 .suspects([1])
                 .leaving(1)
@@ -1014,10 +1040,10 @@ fn waits() -> Vec<Named> {
         entry(
             "chain-silent",
             "two neighbours hear nothing from each other, and coordinators hear both",
-            Setup {
+            Config {
                 complaints: true,
                 cut: true,
-                ..Setup::new(2, [Client::new([Op::Increment(1), Op::Get]).near(1)])
+                ..Config::new(2, [Client::new([Op::Increment(1), Op::Get]).near(1)])
             }
             .views(1, 1)
             .without_suspects()
@@ -1026,12 +1052,15 @@ fn waits() -> Vec<Named> {
         entry(
             "grow-silent",
             "a tail calls its learner silent at any moment, before the handover and after it",
-            Setup { complaints: true, ..Setup::new(1, [Client::new([Op::Increment(1), Op::Get])]) }
-                .stored(Stored::Value)
-                .teaching(1)
-                .views(1, 1)
-                .without_suspects()
-                .reached([ReadFound, Appended, LearnerDropped, HandedOver, LearnerLags]),
+            Config {
+                complaints: true,
+                ..Config::new(1, [Client::new([Op::Increment(1), Op::Get])])
+            }
+            .stored(Stored::Value)
+            .teaching(1)
+            .views(1, 1)
+            .without_suspects()
+            .reached([ReadFound, Appended, LearnerDropped, HandedOver, LearnerLags]),
         ),
     ]
 }
@@ -1046,10 +1075,10 @@ fn losses() -> Vec<Named> {
                 "grow-lossy",
                 "any message of a transfer may be lost for good, and still the learner becomes a \
                  member",
-                Setup {
+                Config {
                     lossy: true,
                     grows: true,
-                    ..Setup::new(1, [Client::new([Op::Increment(1)])])
+                    ..Config::new(1, [Client::new([Op::Increment(1)])])
                 }
                 .stored(Stored::Value)
                 .teaching(1)
@@ -1073,7 +1102,7 @@ fn grows() -> Vec<Named> {
         entry(
             "grow-one",
             "a chain of one teaches a learner under increments and a delete",
-            Setup::new(
+            Config::new(
                 1,
                 [Client::new([Op::Increment(1), Op::Get]), Client::new([Op::Delete]).on(0, "y")],
             )
@@ -1087,7 +1116,7 @@ fn grows() -> Vec<Named> {
             "grow-list",
             "a learner lists nothing, nor does a tail that has handed over what its learner may \
              have committed",
-            Setup::new(1, [Client::new([put("a"), Op::Get]).listing(8)])
+            Config::new(1, [Client::new([put("a"), Op::Get]).listing(8)])
                 .stored(Stored::Lanes)
                 .teaching(1)
                 .views(1, 1)
@@ -1097,7 +1126,7 @@ fn grows() -> Vec<Named> {
         entry(
             "grow-join",
             "a newcomer is named, taught and appended",
-            Setup::new(1, [Client::new([Op::Increment(1), Op::Get])])
+            Config::new(1, [Client::new([Op::Increment(1), Op::Get])])
                 .stored(Stored::Value)
                 .joining(2)
                 .views(1, 2)
@@ -1107,7 +1136,7 @@ fn grows() -> Vec<Named> {
         entry(
             "grow-keys",
             "a key comes and goes during the transfer",
-            Setup::new(1, [Client::new([put("7"), Op::Delete]).on(0, "z").on(1, "z")])
+            Config::new(1, [Client::new([put("7"), Op::Delete]).on(0, "z").on(1, "z")])
                 .stored(Stored::Values)
                 .teaching(1)
                 .views(1, 1)
@@ -1117,12 +1146,19 @@ fn grows() -> Vec<Named> {
         entry(
             "grow-ahead",
             "a tail reads pages ahead, from any moment and at any pace, while a key is deleted",
-            Setup::upgrade(),
+            Config {
+                hears_late: true,
+                is_upgraded: true,
+                ..Config::new(1, [Client::new([Op::Delete]).on(0, "y")])
+            }
+            .stored(Stored::Values)
+            .teaching(1)
+            .reached([HandedOver, LearnerLags, Buried]),
         ),
         entry(
             "grow-batch",
             "two clients change two keys, and a learner gets both changes in one message",
-            Setup::new(1, [Client::new([Op::Increment(1)]), Client::new([Op::Delete]).on(0, "y")])
+            Config::new(1, [Client::new([Op::Increment(1)]), Client::new([Op::Delete]).on(0, "y")])
                 .stored(Stored::Values)
                 .teaching(2)
                 .views(1, 1)
@@ -1132,7 +1168,7 @@ fn grows() -> Vec<Named> {
         entry(
             "grow-empty",
             "a chain that holds nothing yet has a learner",
-            Setup::new(1, [Client::new([Op::Increment(1), Op::Get])])
+            Config::new(1, [Client::new([Op::Increment(1), Op::Get])])
                 .teaching(1)
                 .views(1, 1)
                 .suspects([1])
@@ -1141,7 +1177,7 @@ fn grows() -> Vec<Named> {
         entry(
             "grow-lanes",
             "a chain that holds no value any more has operations to transfer",
-            Setup::new(1, [Client::new([Op::Increment(1)]), Client::new([Op::Get])])
+            Config::new(1, [Client::new([Op::Increment(1)]), Client::new([Op::Get])])
                 .stored(Stored::Lanes)
                 .teaching(1)
                 .views(1, 1)
@@ -1158,7 +1194,7 @@ fn learners() -> Vec<Named> {
         entry(
             "grow-old",
             "a removed head returns with its old disk",
-            Setup::new(1, [Client::new([Op::Increment(1), Op::Get])])
+            Config::new(1, [Client::new([Op::Increment(1), Op::Get])])
                 .stored(Stored::OldDisk)
                 .teaching(2)
                 .views(1, 1)
@@ -1168,7 +1204,7 @@ fn learners() -> Vec<Named> {
         entry(
             "grow-crash",
             "a crash of the tail, the learner or the coordinator during the transfer",
-            Setup::new(1, [Client::new([Op::Increment(1), Op::Get])])
+            Config::new(1, [Client::new([Op::Increment(1), Op::Get])])
                 .stored(Stored::OldDisk)
                 .teaching(1)
                 .views(1, 1)
@@ -1179,7 +1215,7 @@ fn learners() -> Vec<Named> {
         entry(
             "grow-again",
             "a learner is dropped, named again, and appended",
-            Setup::new(1, [Client::new([Op::Increment(1)])])
+            Config::new(1, [Client::new([Op::Increment(1)])])
                 .stored(Stored::Value)
                 .teaching(1)
                 .views(1, 3)
@@ -1189,7 +1225,7 @@ fn learners() -> Vec<Named> {
         entry(
             "grow-beside",
             "a client writes in two lanes at once, and the learner has to know both operations",
-            Setup::new(1, [Client::new([Op::Increment(1)]).beside(Client::new([put("7")]))])
+            Config::new(1, [Client::new([Op::Increment(1)]).beside(Client::new([put("7")]))])
                 .stored(Stored::Value)
                 .teaching(1)
                 .views(1, 1)
@@ -1199,9 +1235,9 @@ fn learners() -> Vec<Named> {
         entry(
             "grow-stale",
             "a gateway that has not heard that the learner is none of the chain reads there",
-            Setup {
+            Config {
                 stale_gateways: true,
-                ..Setup::new(1, [Client::new([Op::Get, Op::Increment(1), Op::Get]).near(1)])
+                ..Config::new(1, [Client::new([Op::Get, Op::Increment(1), Op::Get]).near(1)])
                     .stored(Stored::Value)
                     .teaching(2)
             }
@@ -1219,7 +1255,7 @@ fn grows_two() -> Vec<Named> {
         entry(
             "grow-two",
             "a chain of two teaches a learner; head, tail or learner are suspected at any moment",
-            Setup::new(2, [Client::new([Op::Increment(1), Op::Get]).near(0)])
+            Config::new(2, [Client::new([Op::Increment(1), Op::Get]).near(0)])
                 .stored(Stored::Value)
                 .teaching(1)
                 .views(1, 1)
@@ -1228,7 +1264,7 @@ fn grows_two() -> Vec<Named> {
         entry(
             "grow-two-twice",
             "the same with two view changes",
-            Setup::new(2, [Client::new([Op::Increment(1), Op::Get]).near(0)])
+            Config::new(2, [Client::new([Op::Increment(1), Op::Get]).near(0)])
                 .stored(Stored::Value)
                 .teaching(1)
                 .views(1, 2)
@@ -1239,14 +1275,14 @@ fn grows_two() -> Vec<Named> {
             "grow-late",
             "one who was removed and has returned is the predecessor again, and its old update \
              arrives",
-            Setup::new(2, [Client::new([Op::Increment(1), Op::Get]).near(0)])
+            Config::new(2, [Client::new([Op::Increment(1), Op::Get]).near(0)])
                 .late()
                 .reached([ReadFound, AllAgree]),
         ),
         entry(
             "grow-disk",
             "who lost its disk stays away",
-            Setup { disks_lost: true, ..Setup::new(2, [Client::new([put("a"), Op::Get])]) }
+            Config { disks_lost: true, ..Config::new(2, [Client::new([put("a"), Op::Get])]) }
                 .crashes(1, Mortal::Members)
                 .views(1, 1)
                 .suspects([1])
@@ -1257,10 +1293,10 @@ fn grows_two() -> Vec<Named> {
             ..entry(
                 "grow-joiners",
                 "two would join at once, and two view changes suffice for one of them",
-                Setup {
+                Config {
                     joiners: 2,
                     grows: true,
-                    ..Setup::new(1, [Client::new([put("a")])]).joining(8).views(1, 2)
+                    ..Config::new(1, [Client::new([put("a")])]).joining(8).views(1, 2)
                 }
                 .without_suspects()
                 .reached([Appended]),
@@ -1276,7 +1312,7 @@ fn returns() -> Vec<Named> {
         entry(
             "return-away",
             "a member that was away goes on where it was: values, a delete, entries of nobody else",
-            Setup::new(1, [Client::new([Op::Increment(1), Op::Get])])
+            Config::new(1, [Client::new([Op::Increment(1), Op::Get])])
                 .stored(Stored::Away(Since::All))
                 .teaching(1)
                 .retaining(8)
@@ -1287,7 +1323,7 @@ fn returns() -> Vec<Named> {
         entry(
             "return-trimmed",
             "a member that was away too long: what was deleted meanwhile is not retained any more",
-            Setup::new(1, [Client::new([Op::Increment(1), Op::Get])])
+            Config::new(1, [Client::new([Op::Increment(1), Op::Get])])
                 .stored(Stored::Away(Since::Some))
                 .teaching(2)
                 .retaining(2)
@@ -1298,7 +1334,7 @@ fn returns() -> Vec<Named> {
         entry(
             "return-other",
             "a member returns with the store of another history",
-            Setup::new(1, [Client::new([Op::Increment(1), Op::Get])])
+            Config::new(1, [Client::new([Op::Increment(1), Op::Get])])
                 .stored(Stored::Away(Since::AllOfAnother))
                 .teaching(2)
                 .retaining(8)
@@ -1309,7 +1345,7 @@ fn returns() -> Vec<Named> {
         entry(
             "return-crash",
             "a member goes on where it was; it, the tail or the coordinator crashes",
-            Setup::new(1, [Client::new([Op::Increment(1)])])
+            Config::new(1, [Client::new([Op::Increment(1)])])
                 .stored(Stored::Away(Since::All))
                 .teaching(2)
                 .retaining(8)
@@ -1329,7 +1365,7 @@ fn learned() -> Vec<Named> {
         entry(
             "return-learner",
             "a learner is dropped in the middle of its scan, or after it, and named again",
-            Setup::new(1, [Client::new([Op::Increment(1)])])
+            Config::new(1, [Client::new([Op::Increment(1)])])
                 .stored(Stored::Values)
                 .teaching(1)
                 .retaining(8)
@@ -1340,7 +1376,7 @@ fn learned() -> Vec<Named> {
         entry(
             "return-two",
             "a chain of two has a member back; head, tail or learner are suspected at any moment",
-            Setup::new(2, [Client::new([Op::Increment(1)])])
+            Config::new(2, [Client::new([Op::Increment(1)])])
                 .stored(Stored::Away(Since::All))
                 .teaching(2)
                 .retaining(8)
@@ -1357,7 +1393,7 @@ fn removed() -> Vec<Named> {
         entry(
             "return-tail",
             "a tail is removed at any moment, rightly or wrongly, and returns to what it missed",
-            Setup::new(2, [Client::new([Op::Increment(1), Op::Increment(1), Op::Get])])
+            Config::new(2, [Client::new([Op::Increment(1), Op::Increment(1), Op::Get])])
                 .retaining(8)
                 .views(1, 3)
                 .suspects([1])
@@ -1366,7 +1402,7 @@ fn removed() -> Vec<Named> {
         entry(
             "return-head",
             "a head is removed at any moment, rightly or wrongly, and returns to what it missed",
-            Setup::new(2, [Client::new([Op::Increment(1), Op::Increment(1), Op::Get])])
+            Config::new(2, [Client::new([Op::Increment(1), Op::Increment(1), Op::Get])])
                 .retaining(8)
                 .views(1, 3)
                 .suspects([0])
@@ -1375,7 +1411,7 @@ fn removed() -> Vec<Named> {
         entry(
             "return-late",
             "the same where one entry is retained: whether that suffices depends",
-            Setup::new(2, [Client::new([Op::Increment(1), Op::Increment(1), Op::Increment(1)])])
+            Config::new(2, [Client::new([Op::Increment(1), Op::Increment(1), Op::Increment(1)])])
                 .retaining(1)
                 .views(1, 3)
                 .suspects([1])
@@ -1385,7 +1421,7 @@ fn removed() -> Vec<Named> {
             "return-twice",
             "both members of a chain are removed in turn, and return: who returned teaches who \
              returns",
-            Setup::new(2, [Client::new([Op::Increment(1), Op::Increment(1)])])
+            Config::new(2, [Client::new([Op::Increment(1), Op::Increment(1)])])
                 .retaining(8)
                 .views(1, 6)
                 .suspects([0, 1])
@@ -1404,10 +1440,10 @@ fn returns_lossy() -> Vec<Named> {
             ..entry(
                 "return-lossy",
                 "any message may be lost for good, and still a member returns",
-                Setup {
+                Config {
                     lossy: true,
                     grows: true,
-                    ..Setup::new(1, [Client::new([Op::Increment(1)])])
+                    ..Config::new(1, [Client::new([Op::Increment(1)])])
                 }
                 .stored(Stored::Away(Since::All))
                 .teaching(2)
@@ -1422,10 +1458,10 @@ fn returns_lossy() -> Vec<Named> {
             ..entry(
                 "return-lossy-crash",
                 "the same, and a replica or coordinator may crash",
-                Setup {
+                Config {
                     lossy: true,
                     grows: true,
-                    ..Setup::new(1, [Client::new([Op::Increment(1)])])
+                    ..Config::new(1, [Client::new([Op::Increment(1)])])
                 }
                 .stored(Stored::Away(Since::All))
                 .teaching(2)
@@ -1440,7 +1476,7 @@ fn returns_lossy() -> Vec<Named> {
         entry(
             "return-keys",
             "a key that was deleted while a member was away comes and goes while it catches up",
-            Setup::new(1, [Client::new([put("7"), Op::Delete]).on(0, "z").on(1, "z")])
+            Config::new(1, [Client::new([put("7"), Op::Delete]).on(0, "z").on(1, "z")])
                 .stored(Stored::Away(Since::All))
                 .teaching(1)
                 .retaining(8)
@@ -1451,7 +1487,7 @@ fn returns_lossy() -> Vec<Named> {
         entry(
             "return-two-twice",
             "a chain of two has a member back, and two view changes",
-            Setup::new(2, [Client::new([Op::Increment(1), Op::Get]).near(0)])
+            Config::new(2, [Client::new([Op::Increment(1), Op::Get]).near(0)])
                 .stored(Stored::Away(Since::All))
                 .teaching(2)
                 .retaining(8)
@@ -1469,7 +1505,7 @@ fn large() -> Vec<Named> {
         entry(
             "chain-crash-twice",
             "as chain-crash, with two crashes",
-            Setup::new(
+            Config::new(
                 3,
                 [Client::new([put("a"), Op::Get]).near(0), Client::new([put("b"), Op::Get])],
             )
@@ -1486,7 +1522,7 @@ fn large() -> Vec<Named> {
         entry(
             "chain-four",
             "four replicas and three clients",
-            Setup::new(
+            Config::new(
                 4,
                 [
                     Client::new([Op::Increment(1), Op::Get]).near(1),

@@ -1,16 +1,16 @@
 //! Model checking from a snapshot of a real cluster's trace.
 //!
 //! The initial state has the traced actors' states, stores, timers and in-flight messages. Clusters
-//! number their actors as a [`Setup`] does. The search explores every order of messages and timers,
-//! with a bounded number of further crashes and view changes. Each gateway's client runs one
-//! operation on the key written last.
+//! number their actors as a [`Config`] does. The search explores every order of messages and
+//! timers, with a bounded number of further crashes and view changes. Each gateway's client runs
+//! one operation on the key written last.
 //!
 //! The model executes none of the real clients' batches. A logged batch counts as a write that may
 //! take effect at any time; any other batch counts as lost.
 
 use super::access::{FIRST_EPOCH, ProofActor, ProofStore, System};
+use super::config::{Client, Config, CrashTargets};
 use super::reductions::measured;
-use super::setup::{Client, CrashTargets, Setup};
 use crate::checker::intern::Interned;
 use crate::checker::reduce::Pruning;
 use crate::checker::run::{Options, Report, Search, run};
@@ -101,10 +101,10 @@ impl ClusterSnapshot {
         future: SearchBounds,
         options: &Options,
     ) -> Result<(Report, Option<Picture>), String> {
-        let setup = self.setup(future)?;
-        let system = self.system(&setup, Without(lacks))?;
+        let config = self.config(future)?;
+        let system = self.system(&config, Without(lacks))?;
         let model = || {
-            let model = setup.node_model(Without(lacks), Pruning::On).begun(system.clone());
+            let model = config.node_model(Without(lacks), Pruning::On).begun(system.clone());
             // A paused process may not have noticed yet that its lease expired.
             model.not_claiming(Claim::LeasesEnd)
         };
@@ -114,7 +114,7 @@ impl ClusterSnapshot {
         let report = run(model, &options);
         let report = Report {
             name: "the moment".to_string(),
-            configuration: self.configuration(&setup, future),
+            configuration: self.configuration(&config, future),
             ..report
         };
         let fallen = report.properties.iter().find(|verdict| !verdict.stands);
@@ -125,10 +125,10 @@ impl ClusterSnapshot {
 
     fn configuration(
         &self,
-        setup: &Setup,
+        config: &Config,
         SearchBounds { crashes, views, .. }: SearchBounds,
     ) -> String {
-        let (replicas, coordinators) = (setup.replicas, setup.coordinators);
+        let (replicas, coordinators) = (config.replicas, config.coordinators);
         let key = self.newest_key();
         format!(
             "{replicas} replicas and {coordinators} coordinators as they were; one client writes \
@@ -139,7 +139,7 @@ impl ClusterSnapshot {
     }
 
     /// Builds the configuration, with a client at each gateway: the first writes, the others read.
-    fn setup(&self, future: SearchBounds) -> Result<Setup, String> {
+    fn config(&self, future: SearchBounds) -> Result<Config, String> {
         let count = |wanted: fn(&ActorState<ProofStore>) -> bool| {
             self.states.values().filter(|state| wanted(state)).count()
         };
@@ -164,12 +164,12 @@ impl ClusterSnapshot {
         });
         let epochs = self.states.values().filter_map(ActorState::view).map(|view| view.epoch);
         let epoch = epochs.max().unwrap_or(FIRST_EPOCH);
-        let setup = Setup::new(replicas, clients.collect::<Vec<_>>());
-        let mut setup = setup
+        let config = Config::new(replicas, clients.collect::<Vec<_>>());
+        let mut config = config
             .views(coordinators, epoch.saturating_add(future.views).saturating_sub(FIRST_EPOCH));
-        setup = setup.crashes(future.crashes, CrashTargets::Replicas).copies(future.copies);
-        (setup.ends_early, setup.reached) = (true, Vec::new());
-        Ok(setup)
+        config = config.crashes(future.crashes, CrashTargets::Replicas).copies(future.copies);
+        (config.ends_early, config.reached) = (true, Vec::new());
+        Ok(config)
     }
 
     /// Returns the key written last, or `x` if there is none.
@@ -187,8 +187,8 @@ impl ClusterSnapshot {
     }
 
     /// Builds the model's initial state.
-    fn system(&self, setup: &Setup, mechanisms: Without) -> Result<System, String> {
-        let actors = setup.roles(mechanisms);
+    fn system(&self, config: &Config, mechanisms: Without) -> Result<System, String> {
+        let actors = config.roles(mechanisms);
         let mut history = History::default();
         let (mut states, mut storages) = (Vec::new(), Vec::new());
         for (id, (actor, _)) in actors.iter().enumerate() {
@@ -235,7 +235,7 @@ impl ClusterSnapshot {
             if self.down.contains(id) {
                 continue; // the client starts when the gateway recovers
             }
-            let client = Id::from(usize::from(*id) + setup.clients.len());
+            let client = Id::from(usize::from(*id) + config.clients.len());
             for (lane, it) in &gateway.lanes {
                 if let Some((key, op, _)) = it.pending.as_ref().filter(|(_, op, _)| op.is_plain()) {
                     let incarnation = gateway.incarnation;

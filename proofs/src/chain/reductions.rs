@@ -6,7 +6,7 @@
 
 use super::access::{Action, ChainCoordinatorState, FIRST_EPOCH, ProofActor, ProofStore};
 use super::access::{SystemAccess, messages};
-use super::setup::Setup;
+use super::config::Config;
 use crate::checker::intern::Interned;
 pub use crate::compat::chain_models::{equivalent_senders, is_in_order, is_unseen};
 use crate::coordinators;
@@ -65,14 +65,13 @@ pub(crate) fn may_come_now(system: &impl SystemAccess, action: &Action) -> bool 
     sync.term != state.progress.term || sync.index <= state.progress.said
 }
 
-impl Setup {
+impl Config {
     /// Returns whether a message is delivered immediately. This holds for in-process messages,
     /// heartbeats and lease grants. If `swift_leases` is off, the heartbeats and grants of members
     /// that may be suspected can be delayed.
     pub(super) fn is_local(&self, Envelope { src, dst, msg }: Envelope<&Message>) -> bool {
         use coordinator::Msg::{Heartbeat, Lease};
-        let is_slow =
-            |replica: Id| !self.swift_leases && self.decoded().may_suspect(replica.into());
+        let is_slow = |replica: Id| !self.swift_leases && self.is_suspect(replica.into());
         match msg {
             Message::Opened(_) | Message::Invoke(_) | Message::Return(_) => !self.slow_clients,
             Message::Views(Heartbeat { .. }) => !is_slow(src),

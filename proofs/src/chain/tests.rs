@@ -2,7 +2,7 @@
 //! (schedules).
 
 use super::access::{ChainModel, ProofActor};
-use super::{Client, CrashTargets, Setup, models};
+use super::{Client, Config, CrashTargets, models};
 use crate::checker::graph::Graph;
 use crate::checker::model::Action;
 use crate::checker::reduce::Pruning;
@@ -21,12 +21,12 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 /// Returns small systems that together have every kind of action.
-fn small() -> Vec<Setup> {
+fn small() -> Vec<Config> {
     let increment = || Client::new([Op::Increment(1)]);
-    let lossy = |setup| Setup { lossy: true, slow_clients: true, ..setup };
+    let lossy = |config| Config { lossy: true, slow_clients: true, ..config };
     vec![
-        lossy(Setup::new(2, [increment()]).crashes(1, CrashTargets::All)),
-        Setup::new(2, [increment()]).views(1, 1).suspects([1]).crashes(1, CrashTargets::All),
+        lossy(Config::new(2, [increment()]).crashes(1, CrashTargets::All)),
+        Config::new(2, [increment()]).views(1, 1).suspects([1]).crashes(1, CrashTargets::All),
     ]
 }
 
@@ -34,8 +34,8 @@ fn small() -> Vec<Setup> {
 /// differences. Disk writes are durable immediately here, as in stateright.
 #[test]
 fn steps_are_those_of_stateright() {
-    for setup in small() {
-        let model: ChainModel = setup.node_model(Without(None), Pruning::Steps).slow_disks([]);
+    for config in small() {
+        let model: ChainModel = config.node_model(Without(None), Pruning::Steps).slow_disks([]);
         let (mut steps, mut nothing) = (0, 0);
         for state in Graph::of(&model).states() {
             let theirs = state.system.to_stateright();
@@ -62,7 +62,7 @@ fn steps_are_those_of_stateright() {
                 nothing += usize::from(ours.is_none());
             }
         }
-        assert!(steps > 1000 && nothing > 100, "{steps} steps and {nothing} no-ops in {setup}");
+        assert!(steps > 1000 && nothing > 100, "{steps} steps and {nothing} no-ops in {config}");
     }
 }
 
@@ -70,9 +70,9 @@ fn steps_are_those_of_stateright() {
 /// delivered immediately and the crash limit has not been reached.
 #[test]
 fn actions_are_those_of_stateright() {
-    let setup = &small()[0];
-    let model: ChainModel = setup.node_model(Without(None), Pruning::On).slow_disks([]);
-    let is_script = |id: Id| usize::from(id) >= model.actors().len() - setup.clients.len();
+    let config = &small()[0];
+    let model: ChainModel = config.node_model(Without(None), Pruning::On).slow_disks([]);
+    let is_script = |id: Id| usize::from(id) >= model.actors().len() - config.clients.len();
     for state in Graph::of(&model).states().filter(|state| state.crashes == 0) {
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());
         model.actions(state, &mut ours);
@@ -90,10 +90,10 @@ fn actions_are_those_of_stateright() {
 }
 
 fn driven(schedule: &str, lacks: Option<Mechanism>) -> Followed {
-    let all = models::all().into_iter();
+    let all = models::built_in().into_iter();
     let reads = all.filter(|entry| entry.name == "chain-reads").map(|entry| entry.subject);
-    let setup = reads.last().expect("a model of the chain");
-    let model = setup.node_model(Without(lacks), Pruning::Steps);
+    let config = reads.last().expect("a model of the chain");
+    let model = config.node_model(Without(lacks), Pruning::Steps);
     follow(&model, &model.names(), schedule, Some(Claim::Linearizable.name()))
 }
 
@@ -115,18 +115,18 @@ fn is_ahead(system: &System<ProofActor, History>) -> bool {
 fn what_is_sent_at_once_covers_what_is_sent_later() {
     let put = |value: &str| Op::Put(value.into());
     let reader = || Client::new([put("a"), Op::Get]).near(0);
-    for setup in [
-        Setup::new(2, [reader(), Client::new([Op::Increment(1)])]),
-        Setup::new(2, [reader()]).crashes(1, CrashTargets::All),
-        Setup::new(2, [Client::new([Op::Increment(1)])]).views(1, 1).crashes(1, CrashTargets::All),
-        Setup::new(2, [Client::new([put("a"), Op::Get]).near(1)])
+    for config in [
+        Config::new(2, [reader(), Client::new([Op::Increment(1)])]),
+        Config::new(2, [reader()]).crashes(1, CrashTargets::All),
+        Config::new(2, [Client::new([Op::Increment(1)])]).views(1, 1).crashes(1, CrashTargets::All),
+        Config::new(2, [Client::new([put("a"), Op::Get]).near(1)])
             .views(1, 1)
             .suspects([1])
             .slow_leases(0),
     ] {
-        let model: ChainModel = setup.node_model(Without(None), Pruning::On);
+        let model: ChainModel = config.node_model(Without(None), Pruning::On);
         let visited = Graph::of(&model);
-        let all = Graph::of(&setup.node_model(Without(None), Pruning::Steps));
+        let all = Graph::of(&config.node_model(Without(None), Pruning::Steps));
         let beside_network = |state: &CheckedState<ProofActor, History>| {
             let System {
                 actor_states,
@@ -153,11 +153,11 @@ fn what_is_sent_at_once_covers_what_is_sent_later() {
             let own: Vec<_> = state.system.network.iter().map(|it| model.one_of(it)).collect();
             let networks = known.get(&beside_network(state)).map_or(&[][..], Vec::as_slice);
             let covers = networks.iter().find(|all| own.iter().all(|it| all.contains(it)));
-            let covering = covers.unwrap_or_else(|| panic!("{state:?} is not covered in {setup}"));
+            let covering = covers.unwrap_or_else(|| panic!("{state:?} is not covered in {config}"));
             count += 1;
             less += usize::from(covering.iter().count() > own.len());
         }
-        assert!(count > visited.states().count() && less > 0, "{count}, {less} in {setup}");
+        assert!(count > visited.states().count() && less > 0, "{count}, {less} in {config}");
     }
 }
 
@@ -189,13 +189,13 @@ fn a_schedule_shows_what_a_mutant_does_and_gets_stuck_where_the_protocol_does_no
 /// have too many states.
 #[test]
 fn a_dead_head_is_replaced_though_the_tail_cannot_ask_it() {
-    let setup = Setup::new(2, [Client::new([Op::Increment(1)])])
+    let config = Config::new(2, [Client::new([Op::Increment(1)])])
         .copies(2)
         .joining(1)
         .views(1, 3)
         .suspects([0])
         .crashes(1, CrashTargets::Replica(0));
-    let model = setup.node_model(Without(None), Pruning::Steps);
+    let model = config.node_model(Without(None), Pruning::Steps);
     let schedule = "
         g0 > r0: Request; r0 > r1: Update; r0: crash
         r2 > c0: Report Join
@@ -230,9 +230,9 @@ fn a_schedule_that_names_nobody_is_a_mistake() {
 
 #[test]
 fn a_schedule_names_a_message_as_released_or_by_its_meaning() {
-    let entry = models::all().into_iter().find(|entry| entry.name == "batch-range");
-    let setup = Setup { hears_late: true, ..entry.expect("a model of the chain").subject };
-    let model = setup.node_model(Without(None), Pruning::Off);
+    let entry = models::built_in().into_iter().find(|entry| entry.name == "batch-range");
+    let config = Config { hears_late: true, ..entry.expect("a model of the chain").subject };
+    let model = config.node_model(Without(None), Pruning::Off);
     let run = |schedule: &str| {
         let followed = follow(&model, &model.names(), schedule, None);
         assert_eq!(followed.stuck, None);
@@ -248,8 +248,8 @@ fn a_schedule_names_a_message_as_released_or_by_its_meaning() {
 
 #[test]
 fn a_reply_to_the_heads_probe_is_shown_and_followed_as_committed() {
-    let setup = Setup::new(2, []).like_a_node().faulty(0, super::setup::Fault::WentBack);
-    let model = setup.node_model(Without(None), Pruning::Steps);
+    let config = Config::new(2, []).like_a_node().faulty(0, super::config::Fault::WentBack);
+    let model = config.node_model(Without(None), Pruning::Steps);
     let run = |schedule: &str| {
         let followed = follow(&model, &model.names(), schedule, None);
         assert_eq!(followed.stuck, None);

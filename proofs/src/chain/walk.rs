@@ -3,9 +3,9 @@
 use super::access::{
     ChainModel, FIRST_EPOCH, ProofActor, ProofStore, SystemAccess, World, decided,
 };
+use super::config::{Change, Client, Config, CrashTargets, Stored};
 use super::invariants::{leases_end, of_chain};
 use super::model::note_views;
-use super::setup::{Change, Client, CrashTargets, Setup, Stored};
 use crate::checker::walk::{Bounds, Invariant, Live, Walked};
 use crate::claim::Claim;
 use crate::history::History;
@@ -24,7 +24,7 @@ use std::rc::Rc;
 const LENGTHS: [usize; 2] = [500, 2_000];
 
 /// Draws a random configuration.
-pub fn draw(rng: &mut SeededRng) -> Setup {
+pub fn draw(rng: &mut SeededRng) -> Config {
     let mut workload = Workload::draw(rng);
     let (replicas, joiners) = rng.pick(&[(3, 0), (3, 0), (3, 1), (2, 1), (2, 0), (1, 1)]);
     let clients: Vec<_> = (0..rng.within(2..4))
@@ -38,9 +38,9 @@ pub fn draw(rng: &mut SeededRng) -> Setup {
         })
         .collect();
     let coordinators = rng.pick(&[1, 3, 3]);
-    let setup = Setup::new(replicas, clients).shipped(coordinators, u64::from(u8::MAX));
+    let config = Config::new(replicas, clients).shipped(coordinators, u64::from(u8::MAX));
     let given_up = (rng.below(8) == 0).then(|| rng.below(replicas as u64) as usize);
-    let setup = Setup {
+    let config = Config {
         joiners,
         // By default, a chain that starts with fewer than three members keeps one copy.
         copies: if replicas < 3 { rng.pick(&[1, 2]).min(replicas) } else { 2 },
@@ -51,38 +51,41 @@ pub fn draw(rng: &mut SeededRng) -> Setup {
         proposers: coordinators,
         given_up: given_up.into_iter().collect(),
         reached: Vec::new(),
-        ..setup.slow_leases(0).unbounded(rng.pick(&[CrashTargets::Whole, CrashTargets::All]))
+        ..config.slow_leases(0).unbounded(rng.pick(&[CrashTargets::Whole, CrashTargets::All]))
     };
+    // A joiner copies the rows before the clients have written many, and one row is one page.
+    let has_pages = joiners > 0 && config.parts.is_some() && config.stored == Stored::Value;
+    let config = if has_pages { Config { stored: Stored::Values, ..config } } else { config };
     let has_runs = rng.below(3) == 0;
-    let setup = if has_runs { with_runs(setup, rng) } else { setup };
+    let config = if has_runs { with_runs(config, rng) } else { config };
     let changes = coordinators == 3 && given_up.is_none() && rng.below(2) == 0;
-    let setup = if changes { setup.changing(Change::Walk) } else { setup };
-    let leaves = setup.given_up.is_empty() && rng.below(4) == 0;
-    let setup =
-        if leaves { setup.leaving(rng.below((replicas + joiners) as u64) as usize) } else { setup };
-    if has_runs { setup } else { in_batches(setup, rng) }
+    let config = if changes { config.changing(Change::Walk) } else { config };
+    let leaves = given_up.is_none() && !changes && rng.below(4) == 0;
+    let leaver = leaves.then(|| rng.below((replicas + joiners) as u64) as usize);
+    let config = Config { leaver, ..config };
+    if has_runs { config } else { in_batches(config, rng) }
 }
 
 /// Sends each operation as a batch. Now and then the second client is a program of an earlier
 /// release, and keeps its single operations.
-fn in_batches(setup: Setup, rng: &mut SeededRng) -> Setup {
-    let earlier = setup.clients[1].clone();
-    let mut setup = setup.in_batches();
+fn in_batches(config: Config, rng: &mut SeededRng) -> Config {
+    let earlier = config.clients[1].clone();
+    let mut config = config.in_batches();
     if rng.below(6) == 0 {
-        setup.clients[1] = earlier;
+        config.clients[1] = earlier;
     }
-    setup
+    config
 }
 
 /// Replaces each client operation with a random batch of several commands.
-fn with_runs(mut setup: Setup, rng: &mut SeededRng) -> Setup {
-    for (number, client) in setup.clients.iter_mut().enumerate() {
+fn with_runs(mut config: Config, rng: &mut SeededRng) -> Config {
+    for (number, client) in config.clients.iter_mut().enumerate() {
         client.lists = None;
         for (key, op) in client.lanes.iter_mut().flatten() {
             (*key, *op) = draw_batch(rng, number > 0);
         }
     }
-    setup
+    config
 }
 
 /// Draws a random batch or, occasionally and if `is_mixed`, a single operation.
@@ -123,10 +126,10 @@ fn draw_batch(rng: &mut SeededRng, is_mixed: bool) -> (Key, Op) {
 }
 
 /// Prepares a model and its invariants for a random walk.
-pub fn walked(setup: &Setup, model: ChainModel) -> Walked<ProofActor> {
+pub fn walked(config: &Config, model: ChainModel) -> Walked<ProofActor> {
     let world = Rc::new(Actors(model.actors().to_vec()));
     let properties = of_chain::<Actors>().into_iter().chain([leases_end()]);
-    let properties = setup.with_claims_of_batches(properties.collect()).into_iter();
+    let properties = config.with_claims_of_batches(properties.collect()).into_iter();
     let safety = properties.filter(|property| property.expectation == Expectation::Always);
     let invariants = safety.map(|property| -> Invariant<ProofActor> {
         let world = Rc::clone(&world);
@@ -159,11 +162,11 @@ pub fn walked(setup: &Setup, model: ChainModel) -> Walked<ProofActor> {
 }
 
 /// Makes a system of the user's one for walks, and returns it with the bounds that it had.
-pub fn unbounded(setup: Setup) -> (Setup, Bounds<ProofActor>) {
-    let (crashes, last_epoch) = (setup.crashes, FIRST_EPOCH + setup.views);
+pub fn unbounded(config: Config) -> (Config, Bounds<ProofActor>) {
+    let (crashes, last_epoch) = (config.crashes, FIRST_EPOCH + config.views);
     let bounds = Bounds { crashes, last_epoch, decided: |store| Some(decided(store)?.epoch) };
-    let setup = Setup { reached: Vec::new(), proposers: setup.coordinators, ..setup };
-    (setup.slow_leases(0).unbounded(CrashTargets::All), bounds)
+    let config = Config { reached: Vec::new(), proposers: config.coordinators, ..config };
+    (config.slow_leases(0).unbounded(CrashTargets::All), bounds)
 }
 
 /// Adapts a walk's actors to [`World`], so that the chain's properties apply.

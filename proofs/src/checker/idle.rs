@@ -93,9 +93,9 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalogue::{self, Question};
     use crate::checker::graph::Graph;
     use crate::checker::step_log::with_log;
+    use crate::models::{self, Question};
     use stateright::Model;
 
     /// Executes each step predicted to be a self-loop, checks the prediction, and counts these
@@ -144,7 +144,7 @@ mod tests {
             "ring-crash-gateway",
             "ring-move-spans-write",
         ];
-        let idle = models.map(|name| catalogue::find(name).expect("a model").ask(None, Take));
+        let idle = models.map(|name| models::find(name).expect("a model").ask(None, Take));
         assert!(idle.iter().sum::<usize>() > 1000, "{idle:?}");
     }
 }

@@ -87,7 +87,7 @@
 //!
 //! *Not visited:* states in which a reply is on its way to the client. *Test:*
 //! `clients_that_hear_at_once_stand_for_those_that_hear_later` (`agreement.rs`), by
-//! `Setup::slow_clients`, which switches this off.
+//! `slow_clients`, which switches this off.
 //!
 //! # Slow disks
 //!
@@ -233,7 +233,7 @@
 //! nevertheless lose no behaviour; the reasons are in the documentation of each `is_in_scope`. One
 //! of them has a test:
 //! `coordinators_that_wait_for_their_proposals_stand_for_those_that_do_not` (`views.rs`), by
-//! `Setup::impatient`, which switches that bound off.
+//! `impatient`, which switches that bound off.
 //!
 //! # Eager sending
 //!

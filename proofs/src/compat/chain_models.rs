@@ -30,19 +30,23 @@ impl Setup {
     /// node.
     #[inline]
     pub fn model(&self, mechanisms: Without, pruning: Pruning) -> ChainModel {
-        self.build(mechanisms, pruning)
+        self.config().build(mechanisms, pruning)
     }
 
     /// Builds the liveness model of the released actor, with its fairness assumptions and
     /// properties.
     #[inline]
     pub fn fair(&self, mechanisms: Without) -> (ChainModel, Fair<ProofActor, History>) {
-        self.build_fair(mechanisms)
+        self.config().build_fair(mechanisms)
     }
 
     /// Builds the released actors and their initial stores.
     pub fn actors(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
-        self.roles(mechanisms).into_iter().map(|(actor, store)| (actor.into(), store)).collect()
+        self.config()
+            .roles(mechanisms)
+            .into_iter()
+            .map(|(actor, store)| (actor.into(), store))
+            .collect()
     }
 }
 

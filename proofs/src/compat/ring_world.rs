@@ -5,6 +5,7 @@
 
 use super::conversions::{Conversions, converted};
 use crate::checker::intern::Interned;
+use crate::checker::liveness::Fair;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::state::{self, CheckedState};
@@ -14,7 +15,6 @@ use crate::ring::Setup;
 use crate::ring::actor::NodeActor;
 use crate::ring::invariants::of_any_ring;
 use crate::ring::model::Cast;
-use crate::ring::traffic::Traffic;
 use crate::ring::world::access::{self, Access, AnyActor};
 use crate::ring::world::{ProofStore, StoredNode};
 use chainring_model::Without;
@@ -107,18 +107,24 @@ impl Setup {
     pub fn model(&self, mechanisms: Without, pruning: Pruning) -> RingModel {
         let actors = self.actors(mechanisms);
         let mapping = refinement::ring::map;
-        self.build(Cast { actors, mechanisms, traffic: Traffic::Single, mapping }, pruning)
+        self.config().build(Cast { actors, mechanisms, mapping }, pruning)
+    }
+
+    /// Builds the liveness model of the released actor, with its fairness assumptions and
+    /// properties.
+    pub fn fair(&self, mechanisms: Without) -> (RingModel, Fair<ProofActor, History>) {
+        self.config().with_fairness(self.model(mechanisms, Pruning::Senders))
     }
 
     /// Builds the released actors, which know no groups, and their initial stores.
     pub fn actors(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
-        let roles = self.roles(mechanisms, Traffic::Single).into_iter();
+        let roles = self.config().roles(mechanisms).into_iter();
         roles.map(|(actor, store)| (actor.into(), store)).collect()
     }
 
     /// Returns the system under every permutation of its symmetric nodes.
     pub fn images(&self, model: &RingModel, system: &System) -> Vec<System> {
-        self.images_of(model.actors(), Traffic::Single, system)
+        self.config().images_of(model.actors(), system)
     }
 }
 

@@ -21,7 +21,6 @@ pub(super) fn system() -> System {
         "audit",
         "2 to 5 members, up to half of them damaged, and any number of copies of those; 2 rounds; \
          answers late, repeated or omitted",
-        2_167,
         Audit,
         &[
             ("an audit counts answers to an earlier round", Fault::MixesRounds, SOUND),

@@ -313,7 +313,6 @@ pub(super) fn systems() -> [super::System; 4] {
         "busy-step",
         "2 replicas, 1 coordinator, 1 write; 1 long step, which ends at any tick of 50 ms or \
          never; 1 kill; lost or repeated busy messages, or a pause of any actor",
-        33_847,
         move |without| {
             System::new(Timeouts { deadline, unheard, ..Timeouts::default() }, BOUND, without)
         },

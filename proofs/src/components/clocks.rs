@@ -306,7 +306,6 @@ fn machines() -> Clocks {
 fn system(
     name: &'static str,
     bounds: &'static str,
-    states: usize,
     model: fn() -> Clocks,
     mutants: &[(&'static str, Rule, &'static str)],
 ) -> System {
@@ -315,7 +314,7 @@ fn system(
         model.actor.rules = without.into();
         model
     };
-    System::new(name, bounds, states, build, mutants)
+    System::new(name, bounds, build, mutants)
 }
 
 pub(super) fn systems() -> Vec<System> {
@@ -323,7 +322,6 @@ pub(super) fn systems() -> Vec<System> {
         system(
             "clocks-two",
             "2 nodes; 1 wrong clock; drift; lost, late and stale answers",
-            80,
             || delays(2),
             &[
                 ("an old clock reading counts", Rule::ReadingsFresh, ACCURATE),
@@ -333,14 +331,12 @@ pub(super) fn systems() -> Vec<System> {
         system(
             "clocks-three",
             "3 nodes; 1 wrong clock; drift; lost, late and stale answers",
-            137,
             || delays(3),
             &[("a clock reading takes no time", Rule::RoundTripCounted, ACCURATE)],
         ),
         system(
             "clocks-restarts",
             "3 nodes, 2 of them followed; 1 wrong clock; nodes down; any restarts",
-            484,
             restarts,
             &[
                 ("one clock is a quorum", Rule::TwoClocks, NOT_EARLY),
@@ -351,50 +347,38 @@ pub(super) fn systems() -> Vec<System> {
         system(
             "clocks-corrected",
             "3 nodes, 2 of them followed; any clocks a year ahead, and corrected",
-            450,
             corrected,
             &[("the time never goes back", Rule::TimeStepsBack, ACCURATE)],
         ),
         system(
             "clocks-scattered",
             "3 nodes; 2 clocks wrong by different amounts",
-            6,
             scattered,
             &[("scattered clocks are a quorum", Rule::ClocksClose, ACCURATE)],
         ),
-        system("clocks-four", "4 nodes that all answer; 2 clocks wrong alike", 2, || alike(4), &[]),
+        system("clocks-four", "4 nodes that all answer; 2 clocks wrong alike", || alike(4), &[]),
         system(
             "clocks-five",
             "5 nodes that all answer; 2 clocks wrong alike",
-            2,
             || alike(5),
             &[("the first clocks to answer decide", Rule::MajorityOfClocks, ACCURATE)],
         ),
-        system(
-            "clocks-ring",
-            "5 nodes with a quorum of 3; 1 wrong clock; nodes down",
-            17,
-            ring,
-            &[],
-        ),
+        system("clocks-ring", "5 nodes with a quorum of 3; 1 wrong clock; nodes down", ring, &[]),
         system(
             "clocks-quorum",
             "a quorum of 3 in 5; 2 clocks wrong alike; nodes down",
-            9,
             quorum,
             &[],
         ),
         system(
             "clocks-alone",
             "1 node serves alone, and then a peer with any clock comes",
-            449,
             alone,
             &[("the time ends when a peer comes", Rule::OffsetHeld, HAS_TIME)],
         ),
         system(
             "clocks-machines",
             "2 chains on 3 machines; 1 machine's clock wrong; nodes down",
-            5,
             machines,
             &[("nodes of any chain vote on the time", Rule::ClocksOfOneChain, ACCURATE)],
         ),

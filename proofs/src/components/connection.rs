@@ -11,7 +11,7 @@ pub(super) fn systems() -> Vec<super::System> {
         let mutants = MUTANTS.iter().filter(|mutant| mutant.system.name == system.name);
         let mutants = Vec::from_iter(mutants.map(|it| (it.name, it.rule, it.property())));
         let build = |rule: Option<Rule>| system.model(Rules::from(rule));
-        super::System::new(system.name, system.configuration, system.states, build, &mutants)
+        super::System::new(system.name, system.configuration, build, &mutants)
     };
     SYSTEMS.map(describe).into_iter().chain([session::system()]).collect()
 }

@@ -40,7 +40,6 @@ pub(super) fn systems() -> [System; 3] {
             "fatal-write",
             "3 replicas; 1 batch of 3 writes, one of them long and perhaps fatal; 1 retry; \
              1 other crash",
-            2_460,
             |without| Chain { is_read: false, without },
             &[
                 ("a long command is not named", Rule::CommandNamed, ONE_NODE),
@@ -51,7 +50,6 @@ pub(super) fn systems() -> [System; 3] {
             "fatal-read",
             "3 replicas; 1 batch of 3 reads, one of them long and perhaps fatal; 1 retry; \
              1 other crash",
-            1_214,
             |without| Chain { is_read: true, without },
             &[("a read is refused beside a live node", Rule::ReadAwaitsSilence, BLAMED)],
         ),

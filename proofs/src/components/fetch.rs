@@ -32,7 +32,6 @@ pub(super) fn system() -> System {
         "fetch",
         "a newcomer fetches 4 values, each short or larger than a page, from 1 node; pages of 2 or \
          8 rows; no loss",
-        236,
         |drops: Option<()>| Fetching { drops_a_row: drops.is_some() },
         &[("a newcomer's page lacks its last row", (), WHOLE)],
     )

@@ -45,7 +45,6 @@ pub(super) fn system() -> System {
         "4 members with default timeouts; at one of 2 times one crashes, leaves or is briefly cut \
          off, a link fails, the ring splits, all are cut off and later one crashes, or a fifth \
          joins a table of 2 pages",
-        2_756,
         |lacks| Gossip(mechanisms_without(lacks)),
         &[
             ("a suspicion stands although its node lives", Rule::Refutation, SPARED),

@@ -40,7 +40,6 @@ pub(super) fn systems() -> [System; 3] {
             "group",
             "3 nodes; 1 group of 2 keys, which may time out, from a replica's node or from \
              another; 1 write, 1 copy and 1 move of the ring beside it; any loss and delay",
-            11_653,
             |lacks| Setup { groups: 1, lacks },
             &[
                 ("a group adds up votes for two ballots", Rule::OneBallot, CHOSEN),
@@ -53,7 +52,6 @@ pub(super) fn systems() -> [System; 3] {
         System::new(
             "group-twice",
             "the same with 2 groups, one after the other, and without the copy and the move",
-            24_246,
             |lacks| Setup { groups: 2, lacks },
             &[("a group counts answers to an earlier one", Rule::OwnAnswers, CURRENT)],
         ),

@@ -8,7 +8,7 @@ use crate::ring::groups::{SMALL, Variant, model};
 use crate::ring::invariants::{self, ON_DISK};
 use crate::ring::world::DEFAULT_RECENT;
 use crate::ring::world::access::{Access, StateOf, finished};
-use crate::ring::{Client, Mortal, Planted, Setup};
+use crate::ring::{Client, Config, Mortal, Planted};
 use chainring_model::internal::Rule;
 use chainring_model::internal::{Limits, promised_by_quorum};
 use chainring_model::kv::Op;
@@ -35,14 +35,12 @@ fn of_memory() -> [System; 6] {
             "group-writes",
             "3 nodes with slow disks, of which 1 crashes once; 1 group that writes a key which \
              they have, and a new one; 1 attempt; no resend",
-            5_096,
             writes,
             &[],
         ),
         System::new(
             "group-rivals",
             "1 node with a slow disk, which crashes once; 2 gateways write 1 key, with 2 attempts",
-            20_503,
             rivals,
             &[
                 ("a restarted node has no fence", AcceptFenced, Claim::Linearizable.name()),
@@ -54,7 +52,6 @@ fn of_memory() -> [System; 6] {
             "group-stop",
             "1 node, which is told that it stops, and crashes twice; 2 gateways write 1 key; 1 \
              attempt; no resend",
-            4_965,
             stop,
             &[(
                 "a node lowers its ceiling with promises in memory",
@@ -66,7 +63,6 @@ fn of_memory() -> [System; 6] {
             "group-crash",
             "2 nodes with slow disks, of which 1 crashes once; 2 gateways write 1 key, one of \
              them without a group; 1 attempt; no resend",
-            4_401,
             crash,
             &[],
         ),
@@ -74,7 +70,6 @@ fn of_memory() -> [System; 6] {
             "group-repair",
             "2 nodes, of which 1 lacks a key, and is told to compare at once; 1 write; 1 attempt; \
              no resend",
-            228,
             repair,
             &[],
         ),
@@ -82,7 +77,6 @@ fn of_memory() -> [System; 6] {
             "group-purge",
             "2 nodes, of which 1 crashes once; a tombstone is copied and purged beside a write; 1 \
              attempt; no resend",
-            11_791,
             purge,
             &[
                 ("a tombstone below the fence is purged", PurgeFenced, REFINES),
@@ -98,7 +92,6 @@ fn of_levels_and_limits() -> [System; 3] {
             "group-upgrade",
             "1 node with a slow disk, which crashes once; it and 1 of 2 gateways learn of the \
              feature level at any time; 3 writes of 1 key; 1 attempt; no resend",
-            6_371,
             upgrade,
             &[],
         ),
@@ -106,7 +99,6 @@ fn of_levels_and_limits() -> [System; 3] {
             "group-downgrade",
             "1 node below the feature level of groups, which restarts once as an earlier release; \
              2 gateways above that level write 1 key; 1 attempt; no resend",
-            198,
             downgrade,
             &[("promises stay in memory below their level", (), Claim::Linearizable.name())],
         ),
@@ -114,7 +106,6 @@ fn of_levels_and_limits() -> [System; 3] {
             "group-limits",
             "1 node with a slow disk, which crashes once; 2 groups of 2 keys; 1 content is too \
              large for a group, and 2 keys cross each other limit; 1 attempt; no resend",
-            2_136,
             limits,
             &[],
         ),
@@ -127,7 +118,6 @@ fn of_rare_inputs() -> [System; 5] {
             "group-reads",
             "3 nodes, of which 1 has only a copy of a key; 1 group that reads this key and an \
              absent one, and whose keys may go on alone; 1 attempt",
-            597,
             reads,
             &[],
         ),
@@ -135,7 +125,6 @@ fn of_rare_inputs() -> [System; 5] {
             "group-large",
             "3 nodes, of which the gateway's has an older value that fits a group, and the others \
              a newer one that does not; 1 write; 2 attempts; no resend",
-            395,
             large,
             &[],
         ),
@@ -143,7 +132,6 @@ fn of_rare_inputs() -> [System; 5] {
             "group-absent",
             "3 nodes; 1 group of a new key, whose wait for all promises may end, and of a key whose \
              large value only the other nodes have; 1 attempt; no resend",
-            56_377,
             absent,
             &[],
         ),
@@ -151,7 +139,6 @@ fn of_rare_inputs() -> [System; 5] {
             "group-unsynced",
             "1 node with a slow disk, which crashes once and tracks 1 unsynced key; 1 group of 2 \
              keys, and a rival on each; 1 attempt; no resend",
-            1_686,
             unsynced,
             &[],
         ),
@@ -159,7 +146,6 @@ fn of_rare_inputs() -> [System; 5] {
             "group-fence",
             "1 node, which crashes twice, and is told that it stops; 3 writes of 1 key, one after \
              the other; no resend",
-            2_507,
             fence,
             &[],
         ),
@@ -167,9 +153,9 @@ fn of_rare_inputs() -> [System; 5] {
 }
 
 /// Adds the properties and the bounds that all these models have.
-fn searched(setup: &Setup, variant: Variant) -> Model {
+fn searched(config: &Config, variant: Variant) -> Model {
     let model =
-        model(setup, variant).slow_disks(setup.mortal().into_iter().filter(|_| setup.syncs));
+        model(config, variant).slow_disks(config.mortal().into_iter().filter(|_| config.syncs));
     let properties = [
         invariants::linearizable(),
         invariants::one_lineage::<_, DEFAULT_RECENT>(),
@@ -206,49 +192,49 @@ fn shares_a_proposal() -> Property<Model> {
 fn writes(without: Option<Rule>) -> Model {
     let mut client = Client::new(0, [COUNT]);
     client.ops.push(("y".into(), COUNT));
-    let setup = Setup::new([client]).planted(0..3, Planted::value(0, "1")).attempts(1);
-    let setup = setup.crashes(1, Mortal::Nodes).syncs();
-    without_resends(searched(&setup, lacking(without))).property(shares_a_proposal())
+    let config = Config::new([client]).planted(0..3, Planted::value(0, "1")).attempts(1);
+    let config = config.crashes(1, Mortal::Nodes).syncs();
+    without_resends(searched(&config, lacking(without))).property(shares_a_proposal())
 }
 
 fn rivals(without: Option<Rule>) -> Model {
-    let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT])));
-    let setup = Setup { nodes: 1, ring: vec![0], ..setup }.crashes(1, Mortal::Nodes).syncs();
-    searched(&setup, lacking(without)).property(restarts_with_fence())
+    let config = Config::new([0, 1].map(|gateway| Client::new(gateway, [COUNT])));
+    let config = Config { nodes: 1, ring: vec![0], ..config }.crashes(1, Mortal::Nodes).syncs();
+    searched(&config, lacking(without)).property(restarts_with_fence())
 }
 
 pub(crate) fn stop(without: Option<Rule>) -> Model {
-    let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
-    let setup = Setup { nodes: 1, ring: vec![0], ..setup }.crashes(2, Mortal::Nodes).syncs();
+    let config = Config::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
+    let config = Config { nodes: 1, ring: vec![0], ..config }.crashes(2, Mortal::Nodes).syncs();
     let (src, dst, msg) = (1.into(), 0.into(), Message::Stopping);
-    let model = searched(&setup, lacking(without)).in_flight([Envelope { src, dst, msg }]);
+    let model = searched(&config, lacking(without)).in_flight([Envelope { src, dst, msg }]);
     without_resends(model).property(restarts_with_fence())
 }
 
 pub(crate) fn repair(without: Option<Rule>) -> Model {
-    let setup = Setup::new([Client::new(0, [COUNT])]).of_two().attempts(1);
-    let setup = setup.planted([0], Planted::value(0, "1")).repairs([1]);
+    let config = Config::new([Client::new(0, [COUNT])]).of_two().attempts(1);
+    let config = config.planted([0], Planted::value(0, "1")).repairs([1]);
     let msg = Message::CompareNow;
     let told = Envelope { src: 2.into(), dst: 1.into(), msg };
-    without_resends(searched(&setup, lacking(without)).in_flight([told]))
+    without_resends(searched(&config, lacking(without)).in_flight([told]))
 }
 
 fn crash(without: Option<Rule>) -> Model {
-    let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
-    let setup = setup.of_two().crashes(1, Mortal::Nodes).syncs();
-    without_resends(searched(&setup, Variant { single: &[1], ..lacking(without) }))
+    let config = Config::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
+    let config = config.of_two().crashes(1, Mortal::Nodes).syncs();
+    without_resends(searched(&config, Variant { single: &[1], ..lacking(without) }))
         .property(restarts_with_fence())
 }
 
 fn purge(without: Option<Rule>) -> Model {
-    let setup = Setup::new([Client::new(0, [COUNT])]).of_two().attempts(1).sweeps();
-    let setup = setup.planted([0], Planted::tombstone(1)).crashes(1, Mortal::Nodes);
-    without_resends(searched(&setup, lacking(without))).property(restarts_with_fence())
+    let config = Config::new([Client::new(0, [COUNT])]).of_two().attempts(1).sweeps();
+    let config = config.planted([0], Planted::tombstone(1)).crashes(1, Mortal::Nodes);
+    without_resends(searched(&config, lacking(without))).property(restarts_with_fence())
 }
 
 pub(crate) fn upgrade(without: Option<Rule>) -> Model {
-    let setup = Setup::new([Client::new(0, [COUNT, COUNT]), Client::new(1, [COUNT])]).attempts(1);
-    let setup = Setup { nodes: 1, ring: vec![0], ..setup }.crashes(1, Mortal::Nodes).syncs();
+    let config = Config::new([Client::new(0, [COUNT, COUNT]), Client::new(1, [COUNT])]).attempts(1);
+    let config = Config { nodes: 1, ring: vec![0], ..config }.crashes(1, Mortal::Nodes).syncs();
     let is_understood = Property::always("a gateway keeps to its level", |_, state: &Searched| {
         let Some(ActorState::Gateway(gateway)) = state.system.states().nth(1) else { return true };
         state.system.messages().all(|it| it.src != 1.into() || it.msg.level() <= gateway.level)
@@ -256,7 +242,7 @@ pub(crate) fn upgrade(without: Option<Rule>) -> Model {
     let has_learned = Property::sometimes("a gateway begins to send groups", |_, it: &Searched| {
         it.system.messages().any(|it| it.src == 1.into() && it.msg.level() > 1)
     });
-    without_resends(searched(&setup, Variant { behind: &[0, 1], ..lacking(without) }))
+    without_resends(searched(&config, Variant { behind: &[0, 1], ..lacking(without) }))
         .property(is_understood)
         .property(has_learned)
         .property(restarts_with_fence())
@@ -264,43 +250,44 @@ pub(crate) fn upgrade(without: Option<Rule>) -> Model {
 
 /// The mutant's replica starts at the level of groups, although its process has not stored that.
 fn downgrade(mutant: Option<()>) -> Model {
-    let setup = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
-    let setup = Setup { nodes: 1, ring: vec![0], ..setup }.crashes(1, Mortal::Nodes).syncs();
+    let config = Config::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
+    let config = Config { nodes: 1, ring: vec![0], ..config }.crashes(1, Mortal::Nodes).syncs();
     let behind: &[usize] = if mutant.is_some() { &[] } else { &[0] };
-    without_resends(searched(&setup, Variant { behind, is_downgraded: true, ..lacking(None) }))
+    without_resends(searched(&config, Variant { behind, is_downgraded: true, ..lacking(None) }))
 }
 
 fn limits(without: Option<Rule>) -> Model {
     let mut client = Client::new(0, []);
     client.ops = ["x", "y", "x", "z"].map(|key| (key.into(), COUNT)).into();
-    let setup = Setup { nodes: 1, ring: vec![0], ..Setup::new([client]) };
-    let setup = setup.planted([0], Planted::value(0, "9"));
-    let setup = setup.attempts(1).crashes(1, Mortal::Nodes).syncs();
+    let config = Config { nodes: 1, ring: vec![0], ..Config::new([client]) };
+    let config = config.planted([0], Planted::value(0, "9"));
+    let config = config.attempts(1).crashes(1, Mortal::Nodes).syncs();
     let is_too_large = Property::sometimes("a content travels alone", |_, state: &Searched| {
         state.system.messages().any(|it| matches!(it.msg, Message::Prepare(_)))
     });
-    without_resends(searched(&setup, Variant { limits: SMALL, ..lacking(without) }))
+    without_resends(searched(&config, Variant { limits: SMALL, ..lacking(without) }))
         .property(is_too_large)
         .property(restarts_with_fence())
 }
 
 fn large(without: Option<Rule>) -> Model {
-    let setup = Setup::new([Client::new(0, [COUNT])]).attempts(2);
-    let setup = setup.planted([0], Planted::value(0, "1")).planted([1, 2], Planted::value(1, "22"));
-    without_resends(searched(&setup, Variant { limits: SMALL, ..lacking(without) }))
+    let config = Config::new([Client::new(0, [COUNT])]).attempts(2);
+    let config =
+        config.planted([0], Planted::value(0, "1")).planted([1, 2], Planted::value(1, "22"));
+    without_resends(searched(&config, Variant { limits: SMALL, ..lacking(without) }))
 }
 
 pub(crate) fn reads(without: Option<Rule>) -> Model {
     let ops = ["x", "y"].map(|key| (key.into(), Op::Get)).into();
-    let setup = Setup::new([Client { ops, ..Client::new(0, []) }]).attempts(1);
+    let config = Config::new([Client { ops, ..Client::new(0, []) }]).attempts(1);
     let value = Planted::value(0, "1");
-    let setup = setup.planted([0, 2], value).planted([1], value.copied());
+    let config = config.planted([0, 2], value).planted([1], value.copied());
     let asks_spare = Property::sometimes("a group asks a third node", |_, state: &Searched| {
         let mut messages = state.system.messages();
         messages.any(|it| it.dst == 2.into() && matches!(it.msg, Message::ReadKeys(_)))
     });
     // Only the group's timer fires.
-    searched(&setup, lacking(without)).property(asks_spare).scope(|system, action| {
+    searched(&config, lacking(without)).property(asks_spare).scope(|system, action| {
         let ActorModelAction::Timeout(id, Timer::Resend(lane)) = action else { return true };
         let state = system.states().nth(usize::from(*id));
         matches!(state, Some(ActorState::Gateway(it)) if it.groups.contains_key(lane))
@@ -309,15 +296,15 @@ pub(crate) fn reads(without: Option<Rule>) -> Model {
 
 fn absent(without: Option<Rule>) -> Model {
     let ops = ["x", "y"].map(|key| (key.into(), COUNT)).into();
-    let setup = Setup::new([Client { ops, ..Client::new(0, []) }]).attempts(1);
-    // Only a setup with every feature awaits promises. The scope leaves the others idle.
-    let setup = setup.planted([1, 2], Planted::value(0, "22")).shipped([]);
+    let config = Config::new([Client { ops, ..Client::new(0, []) }]).attempts(1);
+    // Only a configuration with every feature awaits promises. The scope leaves the others idle.
+    let config = config.planted([1, 2], Planted::value(0, "22")).shipped([]);
     let limits = Limits { grouped_bytes: 1, ..Limits::default() };
     let has_late = Property::sometimes("a replica is late", |_, state: &Searched| {
         let mut states = state.system.states();
         states.any(|it| matches!(it, ActorState::Gateway(it) if !it.late.is_empty()))
     });
-    let model = searched(&setup, Variant { limits, ..lacking(without) }).property(has_late);
+    let model = searched(&config, Variant { limits, ..lacking(without) }).property(has_late);
     model.scope(|system, action| match action {
         ActorModelAction::Timeout(id, timer) => match system.states().nth(usize::from(*id)) {
             Some(ActorState::Gateway(gateway)) => promised_by_quorum(gateway, *timer).is_some(),
@@ -332,23 +319,23 @@ fn unsynced(without: Option<Rule>) -> Model {
         let ops = ["x", "y"].map(|key| (key.into(), COUNT)).into();
         Client { ops, ..Client::new(gateway, []) }
     };
-    let setup = Setup { nodes: 1, ring: vec![0], ..Setup::new([0, 1].map(on_both)) };
-    let setup = setup.attempts(1).crashes(1, Mortal::Nodes).syncs();
+    let config = Config { nodes: 1, ring: vec![0], ..Config::new([0, 1].map(on_both)) };
+    let config = config.attempts(1).crashes(1, Mortal::Nodes).syncs();
     let limits = Limits { unsynced_registers: 1, ..Limits::default() };
-    without_resends(searched(&setup, Variant { limits, ..lacking(without) }))
+    without_resends(searched(&config, Variant { limits, ..lacking(without) }))
         .property(shares_a_proposal())
 }
 
 fn fence(without: Option<Rule>) -> Model {
-    let setup =
-        Setup { nodes: 1, ring: vec![0], ..Setup::new([Client::new(0, [COUNT, COUNT, COUNT])]) };
-    let setup = setup.crashes(2, Mortal::Nodes);
+    let config =
+        Config { nodes: 1, ring: vec![0], ..Config::new([Client::new(0, [COUNT, COUNT, COUNT])]) };
+    let config = config.crashes(2, Mortal::Nodes);
     let told = Envelope { src: 1.into(), dst: 0.into(), msg: Message::Stopping };
     let is_kept = Property::always("a node keeps its fence", |_, state: &Searched| {
         let Some(ActorState::Node(node)) = state.system.states().next() else { return true };
         Memory::ceiling_in(|key| node.store.get(key)).unwrap_or_default() >= node.memory.fence()
     });
-    without_resends(searched(&setup, lacking(without)).in_flight([told]))
+    without_resends(searched(&config, lacking(without)).in_flight([told]))
         .property(is_kept)
         .property(restarts_with_fence())
 }

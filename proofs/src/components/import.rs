@@ -36,7 +36,6 @@ pub(super) fn systems() -> Vec<System> {
         System::new(
             "import-clients",
             "1 chain and 2 starts of importers; a client's write; the source deletes or flushes",
-            3469,
             move |lacks| Setup { writes: &[Write::Expire, Write::Flush], clients, lacks, ..BASE },
             &[
                 ("clients' keys are not recorded", Rule::RecordsKeys, KEPT),
@@ -48,7 +47,6 @@ pub(super) fn systems() -> Vec<System> {
             "import-expiry",
             "1 chain and 2 starts of importers with --replace; a client's SET; the source renews or \
              expires a key",
-            6617,
             |lacks| Setup {
                 writes: &[Write::Persist],
                 clients: &[ClientWrite::Set],
@@ -66,7 +64,6 @@ pub(super) fn systems() -> Vec<System> {
             "import-sources",
             "2 chains and 2 starts of importers; the source writes, and fails over, restarts \
              empty or leaves a lagging replica",
-            5281,
             |lacks| Setup { chains: 2, writes: &[Write::Increment], fails: true, lacks, ..BASE },
             &[
                 ("any source may replace an import", Rule::ChecksLog, ONLY_COPY),

@@ -19,7 +19,6 @@ pub(super) fn systems() -> Vec<System> {
     let chain = System::new(
         "leaving-chain",
         "3 commands at once on 4 members, of which 2 must stay; 1 coordinator",
-        6850,
         |lacks| Leaving { commands: 3, coordinators: 1, hands_over_first: false, lacks },
         &[
             ("a refused leave is not withdrawn", Rule::Withdraws, NO_REQUEST),
@@ -31,7 +30,6 @@ pub(super) fn systems() -> Vec<System> {
     let ring = System::new(
         "leaving-ring",
         "2 commands at once on 4 members, of which 3 must stay; 3 coordinators, handed on first",
-        670,
         |lacks| Leaving { commands: 2, coordinators: 3, hands_over_first: true, lacks },
         &[("leave checks the role only at first", Rule::ChecksRoleLast, MAY_STOP)],
     );

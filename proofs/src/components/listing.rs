@@ -32,7 +32,6 @@ pub(super) fn system() -> System {
         "listing",
         "4 nodes and 4 keys, of which 1 may be deleted; 1 node has missed the last writes; pages \
          of 1 to 3 keys, from the answers of any nodes",
-        120,
         |lacks| Listing(mechanisms_without(lacks)),
         &[("a page of a listing is made of one answer", Rule::ListQuorum, EXACT)],
     )

@@ -47,7 +47,7 @@ pub(super) fn systems() -> Vec<System> {
         ("memory-deadline-ignores-progress", Fault::PlainDeadline, PATIENT),
     ];
     let bounds = "3 large commands, room for 2; 1 member, whose setting is lowered once";
-    vec![System::new("memory", bounds, 1_789, Node, &mutants)]
+    vec![System::new("memory", bounds, Node, &mutants)]
 }
 
 struct Node(Option<Fault>);

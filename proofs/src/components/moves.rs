@@ -47,12 +47,11 @@ pub(super) fn systems() -> Vec<System> {
 fn system(
     name: &'static str,
     configuration: &'static str,
-    states: usize,
     setup: Setup,
     mutants: &[(&'static str, Rule, &'static str)],
 ) -> System {
     let build = move |lacks| Moves { setup: Setup { lacks, ..setup }, ending: Mutex::default() };
-    System::new(name, configuration, states, build, mutants)
+    System::new(name, configuration, build, mutants)
 }
 
 /// Returns the models that are mapped to the specification.
@@ -63,7 +62,6 @@ fn of_one_string() -> Vec<System> {
         system(
             "move-writes",
             "2 chains, 1 key and 1 move; 2 writes; 1 mover is replaced and its step repeats",
-            28_490,
             Setup { cases: &[Case { sends: 2, ..STRING }], events: &[Event::Replace], ..refined },
             &[
                 ("a source does not note writes", Rule::NotesWrites, LAST_WRITE),
@@ -74,14 +72,12 @@ fn of_one_string() -> Vec<System> {
         system(
             "move-cancel",
             "2 chains, 1 key and 1 move; 1 write and 1 cancellation; 1 mover is replaced",
-            41_380,
             Setup { events: &[Event::Cancel, Event::Replace], ..cancelled },
             &[("a sealed move is cancelled", Rule::SealIsFinal, ONE_OWNER)],
         ),
         system(
             "move-twice",
             "2 chains, 1 key and 2 moves; 1 write and 1 cancellation",
-            9_556,
             Setup { cases: &[Case { moves: &[Move::OF_K; 2], ..STRING }], ..cancelled },
             &[("a move leaves its copies", Rule::Erases, LAST_WRITE)],
         ),
@@ -89,7 +85,6 @@ fn of_one_string() -> Vec<System> {
             "move-expiry",
             "2 chains, 1 key with a deadline and 1 move; 1 write and 1 WATCH; time passes, and both \
              chains sweep",
-            9_603,
             Setup {
                 cases: &[EXPIRING],
                 events: &[Event::Tick, Event::Watch],
@@ -110,7 +105,6 @@ fn of_values() -> Vec<System> {
             "move-keys",
             "2 chains, up to 6 strings in 2 databases or with long names, and 1 move; 1 run of \
              commands; pages, notes and slices of one item or of all",
-            10_353,
             Setup { cases: &KEYS, ..limited },
             &[],
         ),
@@ -118,7 +112,6 @@ fn of_values() -> Vec<System> {
             "move-collections",
             "the same with lists, a long string, a stream, a hash of level 1, or functions and 2 \
              moves; up to 2 runs",
-            38_156,
             Setup { cases: &COLLECTIONS, ..limited },
             &[],
         ),
@@ -126,7 +119,6 @@ fn of_values() -> Vec<System> {
             "move-sweeps",
             "2 chains, 1 collection and 1 move; 1 write; both chains sweep, and either keys \
              and fields expire or the clocks differ",
-            18_492,
             Setup {
                 cases: &SWEPT,
                 limits: &[MoveLimits::NODE, SMALL_PAGES],
@@ -140,7 +132,6 @@ fn of_values() -> Vec<System> {
             "move-splits",
             "2 chains, 2 keys and 1 move, check or forced move; 1 command, transaction or script \
              that may need both keys",
-            7_944,
             Setup {
                 cases: &SPLITS,
                 events: &[Event::Tick],
@@ -162,7 +153,6 @@ fn of_surroundings() -> Vec<System> {
             "move-refused",
             "2 chains, 1 key and 1 move; 2 writes; the notes reach their limit, the target becomes \
              full, or a chain begins an import",
-            5_404,
             Setup {
                 cases: &[TWO_WRITES, TO_A_CHAIN_WITH_KEYS],
                 limits: &[MoveLimits::NODE, SHORT_BACKLOG],
@@ -176,7 +166,6 @@ fn of_surroundings() -> Vec<System> {
             "move-recovery",
             "2 chains, 2 keys and 1 move; 1 chain goes back to earlier rows, either before the seal \
              and with 2 writes, or without writes, a target only until the source may erase",
-            26_498,
             Setup {
                 cases: &[COUNTERS, Case { sends: 0, ..COUNTERS }],
                 events: &[Event::Copy(0), Event::Copy(1)],
@@ -189,7 +178,6 @@ fn of_surroundings() -> Vec<System> {
             "move-late",
             "2 chains, up to 2 keys and 2 moves; 1 cancellation; 1 mover is replaced, and goes on \
              or repeats its step",
-            14_151,
             Setup {
                 cases: &TWO_MOVES,
                 events: &[Event::Cancel, Event::Replace],
@@ -202,7 +190,6 @@ fn of_surroundings() -> Vec<System> {
             "move-three",
             "3 chains, 1 key and 2 moves; a rival operator's order, 1 cancellation and 1 removal of \
              a chain; chains may not answer",
-            5_894,
             Setup {
                 chains: 3,
                 cases: &[Case { moves: &[Move::OF_K; 2], sends: 0, ..STRING }],

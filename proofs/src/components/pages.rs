@@ -40,7 +40,6 @@ pub(super) fn systems() -> [System; 3] {
     let ahead = System::new(
         "pages",
         "a tail reads 4 pages ahead for its learner; 1 delete; 1 retry, early or late",
-        12_413,
         |without| Copying { level: READS_AHEAD, has_older_learner: false, without },
         &[
             ("each request builds its page again", Rule::PagesOnce, ONCE),
@@ -51,7 +50,6 @@ pub(super) fn systems() -> [System; 3] {
     let upgrade = System::new(
         "pages-upgrade",
         "the same at the level before, with a learner and its node of an earlier release",
-        227,
         |level: Option<u32>| Copying {
             level: level.unwrap_or(READS_AHEAD - 1),
             has_older_learner: true,

@@ -28,7 +28,6 @@ pub(super) fn system() -> System {
         "race",
         "3 replicas of a ring with different version floors; 2 gateways create 1 key, with 2 \
          ballots each",
-        1_509,
         Race,
         &[("a quorum gives an absent key's version", Feature::AwaitedPromises, KNOWN)],
     )

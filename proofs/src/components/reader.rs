@@ -34,7 +34,6 @@ pub(super) fn systems() -> Vec<System> {
         System::new(
             "reader-messages",
             "1 subscriber; another chain with 2 members and 2 entries; any losses and restarts",
-            5_850,
             |fault| Setup { audience: Audience::Subscribers, fault },
             &[
                 ("a subscriber waits for a silent chain for ever", Fault::NoTimeout, IN_TIME),
@@ -46,7 +45,6 @@ pub(super) fn systems() -> Vec<System> {
         System::new(
             "reader-changes",
             "1 cache; another chain with 2 members and 2 entries; any losses and restarts",
-            7_548,
             |fault| Setup { audience: Audience::Caches, fault },
             &[
                 ("a busy node postpones a cache's timeout", Fault::NoTimeout, IN_TIME),

@@ -39,7 +39,6 @@ pub(super) fn system() -> System {
         "resume",
         "a learner with newer rows resumes at a tail in doubt; 3 writes, as batches or single \
          operations; 2 view changes",
-        3_446,
         |always: Option<()>| Resuming { always_resumes: always.is_some() },
         &[("a learner resumes before single operations in doubt", (), SAME)],
     )

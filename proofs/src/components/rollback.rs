@@ -27,7 +27,6 @@ pub(super) fn system() -> System {
         "rollback",
         "1 node with a short or a full history, and 2 peers, of which 1 may have joined; 2 \
          records, 2 restarts, 1 copy of the disk; any requests lost",
-        7_765,
         |lacks| Rollback(mechanisms_without(lacks)),
         &[
             ("a node judges only its last start", Rule::StartsKept, VERDICT),

@@ -27,7 +27,6 @@ pub(super) fn system() -> System {
     System::new(
         "route",
         "1 connection with 3 writes in up to 5 requests; their key moves twice between 2 chains",
-        4406,
         |rule| Setup(Rules::from(rule)),
         &[
             ("a busy connection takes a new map", Rule::MapStays, IN_ORDER),

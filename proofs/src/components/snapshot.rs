@@ -34,7 +34,6 @@ pub(super) fn system() -> System {
     System::new(
         "snapshot",
         "1 backup or large read at either of 2 members or their learner; 1 write; 1 removal",
-        17_106,
         Reading,
         &[
             ("a backup needs no lease", Rule::Lease, FRESH),

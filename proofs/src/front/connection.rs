@@ -25,8 +25,6 @@ pub struct System {
     pub name: &'static str,
     /// A human-readable description of the model and its bounds.
     pub configuration: &'static str,
-    /// The pinned number of unique states.
-    pub(crate) states: usize,
     clients: Clients,
     /// The events that must each occur in some execution.
     reaches: &'static [Event],
@@ -61,7 +59,6 @@ const ORDER: System = System {
     name: "connection-order",
     configuration: "1 client pipelines an eventual GET, a GET of an expired key, a DEL that is \
         split in two, a GET too large for an entry, and a SET; 1 missed deadline or refusal",
-    states: 1_644,
     clients: Clients::Fixed(&[&[EventualGet, DueGet, Delete, LargeGet, Set]]),
     reaches: &[Event::AllExecuted, Event::Unknown],
 };
@@ -70,7 +67,6 @@ const RESEND: System = System {
     name: "connection-resend",
     configuration: "2 clients share batches: GET and SET; GET, a SET that fits no entry, and \
         SET; 1 missed deadline or refusal",
-    states: 6_083,
     clients: Clients::Fixed(&[&[Get, Set], &[Get, HugeSet, Set]]),
     reaches: &[Event::Resent, Event::Unknown],
 };
@@ -79,7 +75,6 @@ const POP: System = System {
     name: "connection-pop",
     configuration: "2 clients: LPUSH and BRPOP; BRPOP. Each is woken once at most, and may time \
         out; 1 missed deadline or refusal",
-    states: 7_575,
     clients: Clients::Fixed(&[&[Push, Pop], &[Pop]]),
     reaches: &[Event::LateJob, Event::TimedOut],
 };
@@ -88,7 +83,6 @@ const PIPELINES: System = System {
     name: "connection-pipelines",
     configuration: "1 client sends any pipeline of up to 3 commands of 11 kinds; 1 missed \
         deadline, refusal or withdrawal",
-    states: 307_898,
     clients: Clients::AnyPipeline,
     reaches: &[Event::AllExecuted, Event::Unknown, Event::LateJob],
 };
@@ -98,7 +92,6 @@ const SUBSCRIBE: System = System {
     configuration: "1 client subscribes and unsubscribes at a member; 3 messages; any lapses of \
         the lease; the member is removed and returns, or the chain starts again, any number of \
         times",
-    states: 83_712,
     clients: Clients::Subscriber,
     reaches: &[Event::Unsubscribed, Event::Closed],
 };

@@ -1,10 +1,10 @@
 //! A ring's systems whose clients write or read several keys in one group.
 //!
-//! Any [`Setup`] can be run this way. The reductions that are special to rings do not apply.
+//! Any [`Config`] can be run this way. The reductions that are special to rings do not apply.
 
 use super::actor::{self, Actor, Model, NodeActor};
+use super::config::Config;
 use super::pipeline::Pipeline;
-use super::setup::Setup;
 use super::traffic::Traffic;
 use super::walk;
 use crate::checker::reduce::Pruning;
@@ -39,12 +39,13 @@ pub(crate) struct Variant<'a> {
 }
 
 /// Builds the model of a configuration, without properties.
-pub(crate) fn model(setup: &Setup, variant: Variant) -> Model {
-    let mut model = setup.network();
+pub(crate) fn model(config: &Config, variant: Variant) -> Model {
+    let mut model = config.network();
     let mut clients = 0..;
-    let actors = setup.node_actors(Without(None), Traffic::Grouped);
+    let grouped = Config { traffic: Traffic::Grouped, ..config.clone() };
+    let actors = grouped.node_actors(Without(None));
     for (id, (mut actor, store)) in actors.into_iter().enumerate() {
-        actor.is_downgraded = variant.is_downgraded && id < setup.nodes;
+        actor.is_downgraded = variant.is_downgraded && id < config.nodes;
         actor.node = match limited(actor.node, variant.limits).keeping(variant.without.into()) {
             NodeActor::Node(it) if variant.behind.contains(&id) => NodeActor::Node(it.at_level(1)),
             NodeActor::Gateway(it) if variant.behind.contains(&id) => {
@@ -63,7 +64,7 @@ pub(crate) fn model(setup: &Setup, variant: Variant) -> Model {
     }
     let level = if variant.is_downgraded { GROUPS - 1 } else { GROUPS };
     // The first client stands for each process.
-    let src = Id::from(setup.nodes + setup.gateways());
+    let src = Id::from(config.nodes + config.gateways());
     let tell = |id: &usize| Envelope { src, dst: Id::from(*id), msg: Message::Level(level) };
     model.in_flight(variant.behind.iter().map(tell)).refining(actor::map, Without(None))
 }
@@ -71,17 +72,17 @@ pub(crate) fn model(setup: &Setup, variant: Variant) -> Model {
 /// Prepares a random walk of a configuration without bounds. The configuration's own random choices
 /// also choose the variant: a fourth client, and the number of operations that a register
 /// remembers.
-pub(crate) fn walked(setup: &Setup, without: Option<Rule>) -> Walked<Actor> {
-    let upgrading = [0, 1, setup.nodes];
+pub(crate) fn walked(config: &Config, without: Option<Rule>) -> Walked<Actor> {
+    let upgrading = [0, 1, config.nodes];
     let mut variant = Variant { without, ..Variant::default() };
-    if setup.clients.len() > 3 {
+    if config.clients.len() > 3 {
         variant.single = &[3];
         variant.behind = &upgrading;
     }
-    if setup.recent == 2 {
+    if config.recent == 2 {
         variant.limits = SMALL;
     }
-    walk::walked(setup, model(setup, variant).slow_disks_everywhere().pruning(Pruning::Off))
+    walk::walked(config, model(config, variant).slow_disks_everywhere().pruning(Pruning::Off))
 }
 
 #[cfg(test)]

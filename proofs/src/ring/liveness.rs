@@ -18,11 +18,13 @@
 //! endless views. These requests are therefore checked in a ring of minimum size, where no node can
 //! actually leave. One coordinator suffices, since coordinators do not forward the requests.
 
+pub use crate::compat::ring_setup::liveness_models as models;
+
 use super::actor::{Actor, Model};
-use super::setup::{Client, CrashTargets, InitialRegister, Setup};
-use super::traffic::Traffic;
+use super::config::{Client, Config, CrashTargets, InitialRegister};
+use super::models::with_listed_traffic;
 use super::world::access::{AnyActor, StateOf, SystemOf, state_of};
-use super::world::{Access, EPOCH, ProofActor, RingModel, decided, installed};
+use super::world::{Access, EPOCH, decided, installed};
 use crate::checker::checked::{ActionOf, Checked};
 use crate::checker::entry::{Entry, Steps};
 use crate::checker::liveness::{Deed, DeedOf, Fair};
@@ -37,23 +39,13 @@ use chainring_model::ring::{ActorState, Message, Report, Timer, View};
 use stateright::actor::{ActorModelAction, Id};
 use std::sync::Arc;
 
-impl Setup {
-    /// Builds the liveness model of the released actor, with its fairness assumptions and
-    /// properties.
-    pub fn fair(&self, mechanisms: Without) -> (RingModel, Fair<ProofActor, History>) {
-        self.with_fairness(self.model(mechanisms, Pruning::Senders))
+impl Config {
+    /// Builds the liveness model, with its fairness assumptions and properties.
+    pub(crate) fn node_fair(&self, mechanisms: Without) -> (Model, Fair<Actor, History>) {
+        self.with_fairness(self.node_model(mechanisms, Pruning::Senders))
     }
 
-    /// Builds the same of the actor that a node runs.
-    pub(crate) fn node_fair(
-        &self,
-        traffic: Traffic,
-        mechanisms: Without,
-    ) -> (Model, Fair<Actor, History>) {
-        self.with_fairness(self.node_model(traffic, mechanisms, Pruning::Senders))
-    }
-
-    fn with_fairness<A: AnyActor>(
+    pub(crate) fn with_fairness<A: AnyActor>(
         &self,
         model: Checked<A, History>,
     ) -> (Checked<A, History>, Fair<A, History>)
@@ -196,13 +188,13 @@ fn has_unknown_request(system: &impl Access) -> bool {
     })
 }
 
-fn entry(name: &'static str, about: &'static str, setup: Setup) -> Entry<Setup> {
-    Entry { steps: Steps::Fair, ..Entry::new(name, about, setup.in_batches()) }
+fn entry(name: &'static str, about: &'static str, config: Config) -> Entry<Config> {
+    Entry { steps: Steps::Fair, ..Entry::new(name, about, config.in_batches()) }
 }
 
 /// Returns the ring's liveness models.
-pub fn models() -> Vec<Entry<Setup>> {
-    operations().into_iter().chain(moves()).collect()
+pub(crate) fn built_in() -> Vec<Entry<Config>> {
+    operations().into_iter().chain(moves()).map(with_listed_traffic).collect()
 }
 
 fn write() -> Client {
@@ -214,7 +206,7 @@ fn read(gateway: usize) -> Client {
 }
 
 /// Returns the liveness models for client operations.
-fn operations() -> Vec<Entry<Setup>> {
+fn operations() -> Vec<Entry<Config>> {
     let twice = || Client::new(0, [Op::Increment(1), Op::Increment(1)]);
     let around_a_read = Client::new(0, [Op::Increment(1), Op::Get, Op::Increment(1)]);
     let put = |gateway, value: &str| Client::new(gateway, [Op::Put(value.into())]);
@@ -223,22 +215,22 @@ fn operations() -> Vec<Entry<Setup>> {
         entry(
             "ends-ring",
             "any message may be lost, and any node or gateway may crash: every operation ends",
-            Setup::new([write()]).attempts(4).crashes(1, CrashTargets::All).of_two(),
+            Config::new([write()]).attempts(4).crashes(1, CrashTargets::All).of_two(),
         ),
         entry(
             "ends-ring-group",
             "the same for a write in a group, which asks the gateway's own replica first",
-            Setup::new([write()]).attempts(4).crashes(1, CrashTargets::All).of_two(),
+            Config::new([write()]).attempts(4).crashes(1, CrashTargets::All).of_two(),
         ),
         entry(
             "ends-ring-three",
             "any message may be lost, and one of three nodes may crash and stay down",
-            Setup::new([write()]).attempts(2).crashes(1, CrashTargets::Nodes),
+            Config::new([write()]).attempts(2).crashes(1, CrashTargets::Nodes),
         ),
         entry(
             "ends-ring-read",
             "a read that finds a write half done completes it, though a node may be down",
-            Setup::new([read(0)])
+            Config::new([read(0)])
                 .planted([0], InitialRegister::value(1, "a"))
                 .attempts(2)
                 .crashes(1, CrashTargets::Nodes),
@@ -246,27 +238,27 @@ fn operations() -> Vec<Entry<Setup>> {
         entry(
             "ends-ring-lanes",
             "two request slots of one gateway, on different keys: each retries in every phase",
-            Setup::new([beside, Client::new(0, [Op::Get, Op::Increment(1)])]).of_two(),
+            Config::new([beside, Client::new(0, [Op::Get, Op::Increment(1)])]).of_two(),
         ),
         entry(
             "ends-ring-rivals",
             "two gateways write one key: each succeeds or runs out of attempts",
-            Setup::new([put(0, "a"), put(1, "b")]).attempts(2).of_two(),
+            Config::new([put(0, "a"), put(1, "b")]).attempts(2).of_two(),
         ),
         entry(
             "ends-ring-rider",
             "a second write may take one round; any message may be lost, and any actor may crash",
-            Setup::new([twice()]).riders().attempts(4).crashes(1, CrashTargets::All).of_two(),
+            Config::new([twice()]).riders().attempts(4).crashes(1, CrashTargets::All).of_two(),
         ),
         entry(
             "ends-ring-rider-rival",
             "a one-round write competes with another: each succeeds or runs out of attempts",
-            Setup { nodes: 1, ring: vec![0], ..Setup::new([twice(), put(1, "5")]).riders() },
+            Config { nodes: 1, ring: vec![0], ..Config::new([twice(), put(1, "5")]).riders() },
         ),
         entry(
             "ends-ring-rider-move",
             "the ring changes while a gateway keeps a prepared ballot between two writes",
-            Setup { nodes: 1, ring: vec![0], ..Setup::new([around_a_read]).riders() }
+            Config { nodes: 1, ring: vec![0], ..Config::new([around_a_read]).riders() }
                 .plan(&[(&[0], &[1]), (&[1], &[1])])
                 .attempts(3),
         ),
@@ -274,9 +266,9 @@ fn operations() -> Vec<Entry<Setup>> {
 }
 
 /// Returns the liveness models for view changes.
-fn moves() -> Vec<Entry<Setup>> {
+fn moves() -> Vec<Entry<Config>> {
     let planted = InitialRegister::value(1, "1");
-    let pair = |clients: &[Client]| Setup::new(clients.to_vec()).of_two().planted([0, 1], planted);
+    let pair = |clients: &[Client]| Config::new(clients.to_vec()).of_two().planted([0, 1], planted);
     vec![
         entry(
             "ends-ring-joint",
@@ -310,7 +302,7 @@ fn moves() -> Vec<Entry<Setup>> {
             "ends-ring-stay",
             "a pending request to leave is withdrawn, and a node crashes: the coordinator drops \
              the request",
-            Setup::new([]).views(1, 0).leaves(0).stays().crashes(1, CrashTargets::Nodes),
+            Config::new([]).views(1, 0).leaves(0).stays().crashes(1, CrashTargets::Nodes),
         ),
     ]
 }

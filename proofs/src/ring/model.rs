@@ -1,12 +1,11 @@
 //! Builds the model for a ring configuration.
 
 use super::actor::{self, Model};
+use super::config::{Client, Config, CrashTargets};
 use super::invariants;
 use super::reached::Reached;
 use super::reductions::scope::{is_local, is_within};
 use super::reductions::{Reductions, Settings};
-use super::setup::{Client, CrashTargets, Setup};
-use super::traffic::Traffic;
 use super::world::access::{AnyActor, AnyModel, SystemOf};
 use super::world::{ProofStore, decided, installed};
 use crate::checker::checked::ActionOf;
@@ -14,13 +13,12 @@ use crate::checker::intern::Interned;
 use crate::checker::memo::Remembered;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
-use crate::checker::run::{Options, Report, run};
 use crate::checker::state::Saves;
 use crate::claim::{Claim, without};
 use crate::history::{Decisions, History, Recorder};
 use crate::refinement::Mapping;
+use chainring_model::Without;
 use chainring_model::ring::{ActorState, Message};
-use chainring_model::{Mechanism, Without};
 use stateright::Property;
 use stateright::actor::{Envelope, Id};
 
@@ -28,21 +26,15 @@ use stateright::actor::{Envelope, Id};
 pub(crate) struct Cast<A: AnyActor> {
     pub actors: Vec<(A, Option<ProofStore>)>,
     pub mechanisms: Without,
-    pub traffic: Traffic,
     pub mapping: Mapping<A>,
 }
 
-impl Setup {
+impl Config {
     /// Builds the model for this configuration, with its properties.
-    pub(crate) fn node_model(
-        &self,
-        traffic: Traffic,
-        mechanisms: Without,
-        pruning: Pruning,
-    ) -> Model {
-        let actors = self.node_actors(mechanisms, traffic);
-        let model = self.build(Cast { actors, mechanisms, traffic, mapping: actor::map }, pruning);
-        if traffic.has_groups() && (self.syncs || self.is_unbounded()) {
+    pub(crate) fn node_model(&self, mechanisms: Without, pruning: Pruning) -> Model {
+        let actors = self.node_actors(mechanisms);
+        let model = self.build(Cast { actors, mechanisms, mapping: actor::map }, pruning);
+        if self.traffic.has_groups() && (self.syncs || self.is_unbounded) {
             return model.property(invariants::promises_on_disk());
         }
         model
@@ -52,11 +44,11 @@ impl Setup {
     where
         History: Recorder<A::Msg>,
     {
-        let Cast { actors, mechanisms, traffic, mapping } = cast;
+        let Cast { actors, mechanisms, mapping } = cast;
         let all = actors.iter().map(|(actor, _)| actor.clone()).collect();
-        let reductions = Reductions::of(all, self.reductions(mechanisms, traffic));
+        let reductions = Reductions::of(all, self.reductions(mechanisms));
         let mut model = reductions.apply_to(self.surroundings().pruning(pruning));
-        if self.is_unbounded() {
+        if self.is_unbounded {
             model = model.pruning(Pruning::Off); // walks use no reductions
         } else {
             let this = self.clone();
@@ -83,7 +75,7 @@ impl Setup {
             .crashes(self.crashes, self.mortal())
             .processes(self.processes())
             .in_flight(self.in_flight().into_iter().map(wrap));
-        if self.decoded().slow_clients {
+        if self.slow_clients {
             return model;
         }
         model.local(|envelope| is_local(A::message(envelope.msg)))
@@ -95,7 +87,7 @@ impl Setup {
         History: Recorder<A::Msg>,
     {
         let mut model = self.network().witness(witness);
-        if self.decoded().all_disks_slow {
+        if self.all_disks_slow {
             model = model.slow_disks_everywhere();
         } else if self.syncs {
             model = model.slow_disks(self.mortal());
@@ -112,17 +104,17 @@ impl Setup {
     /// Returns the safety properties that apply to this configuration.
     fn invariants<W: AnyModel>(&self) -> Vec<Property<W>> {
         let mut all = Vec::new();
-        if !self.gives_up.is_empty() && self.gives_up.len() * 2 <= self.coordinators && !self.reform
-        {
+        let may_remove = self.has_standby || !self.gives_up.is_empty();
+        if may_remove && self.gives_up.len() * 2 <= self.coordinators && !self.reform {
             all.push(invariants::nothing_given_up());
         }
         if self.repairs.is_some() && self.purges_one_key_in_place() {
             all.push(invariants::gone_for_good());
         }
-        if self.is_unbounded() && self.purges_one_key_in_place() {
+        if self.is_unbounded && self.purges_one_key_in_place() {
             all.push(invariants::of_purges(self.recent));
         }
-        if self.is_unbounded() {
+        if self.is_unbounded {
             all.push(invariants::listed_is_chosen());
         }
         if self.is_annotated() {
@@ -142,7 +134,7 @@ impl Setup {
     /// register for it from an earlier view. All bounded models are built to satisfy this.
     pub(super) fn purges_one_key_in_place(&self) -> bool {
         let mut ops = self.clients.iter().flat_map(|client| &client.ops);
-        !self.is_unbounded()
+        !self.is_unbounded
             || self.deciders().is_empty() && ops.all(|(key, _)| **key == *self.key.as_bytes())
     }
 
@@ -166,7 +158,7 @@ impl Setup {
     }
 
     /// Returns what the state-space reductions may assume of this configuration.
-    fn reductions(&self, mechanisms: Without, traffic: Traffic) -> Settings {
+    fn reductions(&self, mechanisms: Without) -> Settings {
         // A joining replica saves each fetch reply, and a crash, a tombstone sweep or another chunk
         // of rows may come between two replies. Its store then records which node has replied,
         // which breaks the symmetry between nodes.
@@ -175,15 +167,15 @@ impl Setup {
         let is_torn = moves && (crashes || self.sweeps || self.parts);
         // With slow disks the crashing node is chosen in advance, which breaks node symmetry.
         let is_even = !is_torn && !self.syncs;
-        let symmetric = if is_even { self.symmetric_nodes(traffic) } else { Vec::new() };
+        let symmetric = if is_even { self.symmetric_nodes() } else { Vec::new() };
         // After a forced removal from a large replica set, a fetch needs more than a majority.
         let one_by_one = self.sweeps || is_torn || self.reform && self.replicas > 3;
         Settings {
             mechanisms,
-            groups: traffic.has_groups(),
-            late_refusals: traffic.has_groups() && self.may_outbid(traffic),
+            groups: self.traffic.has_groups(),
+            late_refusals: self.traffic.has_groups() && self.may_outbid(),
             // With more than three replicas, other promises may be counted before the own one.
-            postpones: !self.lossy && (!traffic.has_groups() || self.replicas <= 3),
+            postpones: !self.lossy && (!self.traffic.has_groups() || self.replicas <= 3),
             is_lossy: self.lossy,
             one_by_one,
             symmetric,
@@ -194,13 +186,12 @@ impl Setup {
     pub(crate) fn images_of<A: AnyActor>(
         &self,
         actors: &[A],
-        traffic: Traffic,
         system: &SystemOf<A>,
     ) -> Vec<SystemOf<A>>
     where
         History: Recorder<A::Msg>,
     {
-        let reductions = Reductions::of(actors.into(), self.reductions(Without(None), traffic));
+        let reductions = Reductions::of(actors.into(), self.reductions(Without(None)));
         let image = |order: &Vec<usize>| {
             let mut image = system.clone();
             reductions.reorder(&mut image, order);
@@ -218,21 +209,6 @@ impl Setup {
         let others = self.clients.iter().map(|client| all - updates(client));
         let immortal = self.crashes == 0 || self.mortal == CrashTargets::Nodes;
         immortal && !self.deadlines && !self.sweeps && others.max() < Some(self.recent)
-    }
-
-    /// Model-checks this configuration, with the protocol mechanism `lacks` disabled if given.
-    /// It runs the actor of a node, and its clients send no groups. Under [`Pruning::Audit`] it
-    /// also checks [`Checked::audit`], as the property `audit`.
-    pub fn check(&self, lacks: Option<Mechanism>, pruning: Pruning, options: &Options) -> Report {
-        let model = || {
-            let model = self.node_model(Traffic::Single, Without(lacks), pruning);
-            if pruning == Pruning::Audit {
-                model.property(Property::always("audit", Model::audit))
-            } else {
-                model
-            }
-        };
-        run(model, options)
     }
 }
 

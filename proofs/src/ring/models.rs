@@ -6,16 +6,17 @@ mod groups;
 mod shipped;
 mod unreduced;
 
-pub(crate) use groups::has_groups;
+pub use crate::compat::ring_setup::all;
+pub(super) use groups::with_listed_traffic;
 
+use super::config::{Client, Config, How, Mortal, Planted};
 use super::reached::Reached;
-use super::setup::{Client, How, Mortal, Planted, Setup};
 use crate::checker::crash_points::Order;
 use crate::checker::entry::{Entry, Steps};
 use chainring_model::kv::{Op, Value};
 
 /// A model of the ring.
-type Named = Entry<Setup>;
+type Named = Entry<Config>;
 
 fn put(value: &str) -> Op {
     Op::Put(value.into())
@@ -51,7 +52,7 @@ const OF_OPERATIONS: &[&str] =
 
 /// Returns every model of the ring. `chainring check --list` marks those that are explored only in
 /// part.
-pub fn all() -> Vec<Named> {
+pub(crate) fn built_in() -> Vec<Named> {
     // Use function pointers, because inlining all these functions here makes compilation slow.
     let families: &[fn() -> Vec<Named>] = &[
         reads,
@@ -92,25 +93,25 @@ pub fn all() -> Vec<Named> {
     ];
     let sent = |entry: Named| match entry.name {
         name if OF_OPERATIONS.contains(&name) => entry,
-        name if ANNOTATED.contains(&name) => entry.map(Setup::annotated),
-        _ => entry.map(Setup::in_batches),
+        name if ANNOTATED.contains(&name) => entry.map(Config::annotated),
+        _ => entry.map(Config::in_batches),
     };
-    families.iter().flat_map(|family| family()).map(sent).collect()
+    families.iter().flat_map(|family| family()).map(sent).map(with_listed_traffic).collect()
 }
 
-fn entry(name: &'static str, about: &'static str, setup: Setup) -> Named {
-    Entry::new(name, about, setup)
+fn entry(name: &'static str, about: &'static str, config: Config) -> Named {
+    Entry::new(name, about, config)
 }
 
-/// Returns a setup in which two clients, on separate gateways, each write and then read.
-fn write_and_read() -> Setup {
-    Setup::new([Client::new(0, [put("a"), Op::Get]), Client::new(1, [put("b"), Op::Get])])
+/// Returns a configuration in which two clients, on separate gateways, each write and then read.
+fn write_and_read() -> Config {
+    Config::new([Client::new(0, [put("a"), Op::Get]), Client::new(1, [put("b"), Op::Get])])
 }
 
-/// Returns a setup in which one client increments a key, while another does a compare-and-swap on
-/// the key and then deletes it.
-fn count_and_delete() -> Setup {
-    Setup::new([Client::new(0, [Op::Increment(1)]), Client::new(1, [swap("2", "5"), Op::Delete])])
+/// Returns a configuration in which one client increments a key, while another does a
+/// compare-and-swap on the key and then deletes it.
+fn count_and_delete() -> Config {
+    Config::new([Client::new(0, [Op::Increment(1)]), Client::new(1, [swap("2", "5"), Op::Delete])])
 }
 
 /// Returns the models of reads and writes on three nodes in one view.
@@ -122,26 +123,26 @@ fn reads() -> Vec<Named> {
         entry(
             "ring-read",
             "a slow writer and a reader who reads twice: what one read returned, the next one must",
-            Setup::new([Client::new(0, [put("a")]), Client::new(1, [Op::Get, Op::Get])])
+            Config::new([Client::new(0, [put("a")]), Client::new(1, [Op::Get, Op::Get])])
                 .attempts(1)
                 .reached([ReadFound, ReadCompletes]),
         ),
         entry(
             "ring-once",
             "two gateways that write, in one attempt each",
-            Setup::new([Client::new(0, [put("a")]), Client::new(1, [put("b")])]).attempts(1),
+            Config::new([Client::new(0, [put("a")]), Client::new(1, [put("b")])]).attempts(1),
         ),
         entry(
             "ring-write",
             "two gateways that write, in up to two attempts each",
-            Setup::new([Client::new(0, [put("a")]), Client::new(1, [put("b")])])
+            Config::new([Client::new(0, [put("a")]), Client::new(1, [put("b")])])
                 .attempts(2)
                 .reached([Contended]),
         ),
         entry(
             "ring-rounds",
             "two gateways that write, in up to three attempts each",
-            Setup::new([Client::new(0, [put("a")]), Client::new(1, [put("b")])])
+            Config::new([Client::new(0, [put("a")]), Client::new(1, [put("b")])])
                 .attempts(3)
                 .reached([Contended, ContendedTwice]),
         )
@@ -154,7 +155,7 @@ fn reads() -> Vec<Named> {
         entry(
             "ring-list",
             "a client writes a key and lists all keys, while another one deletes that key",
-            Setup::new([
+            Config::new([
                 Client::new(0, [put("a"), Op::Get]).listing(),
                 Client::new(1, [Op::Delete]),
             ])
@@ -165,7 +166,7 @@ fn reads() -> Vec<Named> {
             "ring-list-copy",
             "a write has come to one of three, and as a copy to another, which has promised a \
              later ballot: a client lists all keys, and writes",
-            Setup::new([Client::new(0, [Op::Get, Op::Increment(1)]).listing()])
+            Config::new([Client::new(0, [Op::Get, Op::Increment(1)]).listing()])
                 .planted([0], Planted::half_done(0, "1"))
                 .planted([1], Planted::half_done(0, "1").copied().promising(1))
                 .planted([2], nothing)
@@ -202,7 +203,7 @@ fn reads_deep() -> Vec<Named> {
         entry(
             "ring-rounds-reader",
             "two gateways that write, in up to three attempts each, of which one then reads",
-            Setup::new([Client::new(0, [put("a"), Op::Get]), Client::new(1, [put("b")])])
+            Config::new([Client::new(0, [put("a"), Op::Get]), Client::new(1, [put("b")])])
                 .attempts(3)
                 .reached([ReadFound, ContendedTwice]),
         )
@@ -216,7 +217,7 @@ fn reads_deep() -> Vec<Named> {
         entry(
             "ring-compete",
             "create, compare-and-swap and delete compete",
-            Setup::new([
+            Config::new([
                 Client::new(0, [Op::Create("1".into()), swap("1", "5")]),
                 Client::new(1, [Op::Create("2".into()), Op::Delete]),
             ])
@@ -226,7 +227,7 @@ fn reads_deep() -> Vec<Named> {
         entry(
             "ring-compete-again",
             "a compare-and-swap builds upon a write that may be half done, and tries again",
-            Setup::new([Client::new(0, [put("1")]), Client::new(1, [swap("1", "5"), Op::Get])])
+            Config::new([Client::new(0, [put("1")]), Client::new(1, [swap("1", "5"), Op::Get])])
                 .planted([0, 1, 2], Planted::value(1, "0"))
                 .attempts(2)
                 .reached([Contended, RefusalProposed]),
@@ -241,7 +242,7 @@ fn recent() -> Vec<Named> {
         entry(
             "ring-recent-1",
             "registers that remember one operation: a retry is told, found, or unknown",
-            Setup::new([
+            Config::new([
                 Client::new(0, [Op::Increment(1)]),
                 Client::new(1, [Op::Increment(1), Op::Increment(1)]),
             ])
@@ -252,7 +253,7 @@ fn recent() -> Vec<Named> {
         entry(
             "ring-recent-2",
             "registers that remember two operations",
-            Setup::new([
+            Config::new([
                 Client::new(0, [Op::Increment(1)]),
                 Client::new(1, [Op::Increment(1), Op::Increment(1)]),
             ])
@@ -264,7 +265,7 @@ fn recent() -> Vec<Named> {
             "ring-recent-3",
             "registers that remember an operation and all that can come after it: nothing is \
              unknown",
-            Setup::new([
+            Config::new([
                 Client::new(0, [Op::Increment(1)]),
                 Client::new(1, [Op::Increment(1), Op::Increment(1)]),
             ])
@@ -275,7 +276,7 @@ fn recent() -> Vec<Named> {
         entry(
             "ring-recent-lost",
             "an attempt finds its operation, is refused, and the next one may find it no more",
-            Setup::new([Client::new(0, [Op::Increment(1)]), Client::new(1, [Op::Increment(1)])])
+            Config::new([Client::new(0, [Op::Increment(1)]), Client::new(1, [Op::Increment(1)])])
                 .recent(1)
                 .attempts(3)
                 .reached([ContendedTwice, UnknownByVersion]),
@@ -283,25 +284,25 @@ fn recent() -> Vec<Named> {
     ]
 }
 
-/// Returns a setup with two gateways, one client each, that piggyback the next `Prepare` on an
-/// `Accept`.
-fn riding(first: impl IntoIterator<Item = Op>, second: impl IntoIterator<Item = Op>) -> Setup {
-    Setup::new([Client::new(0, first), Client::new(1, second)]).riders()
+/// Returns a configuration with two gateways, one client each, that piggyback the next `Prepare` on
+/// an `Accept`.
+fn riding(first: impl IntoIterator<Item = Op>, second: impl IntoIterator<Item = Op>) -> Config {
+    Config::new([Client::new(0, first), Client::new(1, second)]).riders()
 }
 
-/// Returns a setup in which one gateway increments a key twice, the second time in a single round
-/// trip, while another gateway increments it once.
-fn twice_and_once() -> Setup {
+/// Returns a configuration in which one gateway increments a key twice, the second time in a single
+/// round trip, while another gateway increments it once.
+fn twice_and_once() -> Config {
     let count = || Op::Increment(1);
     riding([count(), count()], [count()]).reached([Reached::OneRound])
 }
 
-/// Limits `setup` to one attempt for each operation. A gateway's first ballot is too low to preempt
-/// a piggybacked `Prepare`, so the second client writes another key first, which raises its
+/// Limits `config` to one attempt for each operation. A gateway's first ballot is too low to
+/// preempt a piggybacked `Prepare`, so the second client writes another key first, which raises its
 /// gateway's ballot.
-fn rival_ahead(mut setup: Setup) -> Setup {
-    setup.clients[1].ops.insert(0, ("y".into(), put("z")));
-    setup.attempts(1).reached([Reached::RiderOutbid])
+fn rival_ahead(mut config: Config) -> Config {
+    config.clients[1].ops.insert(0, ("y".into(), put("z")));
+    config.attempts(1).reached([Reached::RiderOutbid])
 }
 
 /// Returns the models of single-round-trip writes with competing writers.
@@ -348,7 +349,7 @@ fn riders() -> Vec<Named> {
         entry(
             "ring-rider-lanes",
             "two lanes of one gateway name riders for one key",
-            Setup::new([Client::new(0, [count(), count()]), Client::new(0, [count()])])
+            Config::new([Client::new(0, [count(), count()]), Client::new(0, [count()])])
                 .riders()
                 .of_two()
                 .reached([OneRound]),
@@ -359,7 +360,8 @@ fn riders() -> Vec<Named> {
 /// Returns the models that combine single-round-trip writes with crashes and timeouts.
 fn riders_faults() -> Vec<Named> {
     use Reached::*;
-    let crash = |setup: Setup| setup.crashes(1, Mortal::All).reached([RecoveredAndServed, GivenUp]);
+    let crash =
+        |config: Config| config.crashes(1, Mortal::All).reached([RecoveredAndServed, GivenUp]);
     vec![
         entry(
             "ring-rider-crash",
@@ -374,7 +376,7 @@ fn riders_faults() -> Vec<Named> {
         entry(
             "ring-rider-unknown",
             "deadlines pass at any moment, before a rider has its quorum or after it was used",
-            Setup { deadlines: true, ..twice_and_once() }
+            Config { deadlines: true, ..twice_and_once() }
                 .of_two()
                 .attempts(1)
                 .reached([UnknownTookEffect]),
@@ -386,7 +388,7 @@ fn riders_faults() -> Vec<Named> {
 fn riders_beside() -> Vec<Named> {
     use Reached::*;
     let count = || Op::Increment(1);
-    let alone = |ops: Vec<Op>| Setup::new([Client::new(0, ops)]).riders().reached([OneRound]);
+    let alone = |ops: Vec<Op>| Config::new([Client::new(0, ops)]).riders().reached([OneRound]);
     let pair: &[(&[usize], &[usize])] = &[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])];
     vec![
         entry(
@@ -451,7 +453,7 @@ fn faults() -> Vec<Named> {
         entry(
             "ring-crash",
             "a crash of any node or gateway at any moment",
-            Setup::new([Client::new(0, [put("a")]), Client::new(1, [Op::Get])])
+            Config::new([Client::new(0, [put("a")]), Client::new(1, [Op::Get])])
                 .attempts(1)
                 .crashes(1, Mortal::All)
                 .reached([ReadFound, ReadCompletes, RecoveredAndServed]),
@@ -459,7 +461,7 @@ fn faults() -> Vec<Named> {
         entry(
             "ring-crash-write",
             "two writers, and a crash of a node",
-            Setup::new([Client::new(0, [put("a")]), Client::new(1, [put("b")])])
+            Config::new([Client::new(0, [put("a")]), Client::new(1, [put("b")])])
                 .attempts(1)
                 .crashes(1, Mortal::Nodes)
                 .reached([RecoveredAndServed]),
@@ -467,7 +469,7 @@ fn faults() -> Vec<Named> {
         entry(
             "ring-crash-gateway",
             "a gateway crashes, and its client goes on through its next start",
-            Setup::new([Client::new(0, [Op::Increment(1), Op::Increment(1)])])
+            Config::new([Client::new(0, [Op::Increment(1), Op::Increment(1)])])
                 .attempts(2)
                 .crashes(1, Mortal::Gateways)
                 .reached([RecoveredAndServed, GivenUp, UnknownTookEffect]),
@@ -477,7 +479,7 @@ fn faults() -> Vec<Named> {
             ..entry(
                 "ring-torn",
                 "crashes of nodes between any two commands of a step: persist, then speak",
-                Setup::new([Client::new(0, [put("a")])])
+                Config::new([Client::new(0, [put("a")])])
                     .of_two()
                     .attempts(1)
                     .crashes(1, Mortal::Nodes)
@@ -487,14 +489,14 @@ fn faults() -> Vec<Named> {
         entry(
             "ring-lanes",
             "two lanes of one gateway work on one key",
-            Setup::new([Client::new(0, [Op::Increment(1)]), Client::new(0, [Op::Increment(2)])])
+            Config::new([Client::new(0, [Op::Increment(1)]), Client::new(0, [Op::Increment(2)])])
                 .attempts(2)
                 .reached([Contended]),
         ),
         entry(
             "ring-lanes-move",
             "two lanes of one gateway, of which one reads and one writes, and a ring of two moves",
-            Setup::new([Client::new(0, [put("a")]), Client::new(0, [Op::Get])])
+            Config::new([Client::new(0, [put("a")]), Client::new(0, [Op::Get])])
                 .of_two()
                 .plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])])
                 .attempts(2)
@@ -505,15 +507,15 @@ fn faults() -> Vec<Named> {
             ..entry(
                 "ring-lossy",
                 "any message may be lost for good: what is sent again keeps things going",
-                Setup { lossy: true, ..Setup::new([Client::new(0, [put("a")])]) }.attempts(1),
+                Config { lossy: true, ..Config::new([Client::new(0, [put("a")])]) }.attempts(1),
             )
         },
         entry(
             "ring-unknown",
             "deadlines pass at any moment, and the client goes on",
-            Setup {
+            Config {
                 deadlines: true,
-                ..Setup::new([Client::new(0, [Op::Increment(1), Op::Increment(1), Op::Get])])
+                ..Config::new([Client::new(0, [Op::Increment(1), Op::Increment(1), Op::Get])])
             }
             .attempts(2)
             .reached([ReadFound, UnknownTookEffect]),
@@ -529,7 +531,7 @@ fn faults_alone() -> Vec<Named> {
             "ring-sync",
             "a crash of a node takes back what it has promised and accepted, unless its disk has \
              that",
-            Setup::new([Client::new(0, [put("a"), Op::Get])])
+            Config::new([Client::new(0, [put("a"), Op::Get])])
                 .attempts(1)
                 .crashes(1, Mortal::Nodes)
                 .syncs()
@@ -540,7 +542,7 @@ fn faults_alone() -> Vec<Named> {
             "ring-lanes-behind",
             "two lanes of one gateway work on one key, of which nodes have promised a higher \
              ballot to another gateway",
-            Setup::new([Client::new(0, [Op::Increment(1)]), Client::new(0, [Op::Increment(2)])])
+            Config::new([Client::new(0, [Op::Increment(1)]), Client::new(0, [Op::Increment(2)])])
                 .planted([0, 1, 2], Planted::promise(3))
                 .attempts(2)
                 .reached([Contended]),
@@ -556,7 +558,7 @@ fn purges() -> Vec<Named> {
         entry(
             "ring-purge",
             "a delete and a late duplicate of the write before it, purged at any moment",
-            Setup::new([Client::new(0, [put("a")]), Client::new(1, [Op::Delete, Op::Get])])
+            Config::new([Client::new(0, [put("a")]), Client::new(1, [Op::Delete, Op::Get])])
                 .attempts(1)
                 .sweeps()
                 .reached([Purged, PurgedByAll, ReadCompletes]),
@@ -576,7 +578,7 @@ fn purges() -> Vec<Named> {
         entry(
             "ring-purge-missed",
             "a delete has missed one of three, its tombstone is swept at any moment, a client reads",
-            Setup::new([Client::new(0, [Op::Get])])
+            Config::new([Client::new(0, [Op::Get])])
                 .planted([0, 1], Planted::tombstone(2))
                 .planted([2], value)
                 .attempts(2)
@@ -587,7 +589,7 @@ fn purges() -> Vec<Named> {
             "ring-purge-late",
             "a delete and the write before it have missed one of three, and the write comes late, \
              while the tombstone is swept at any moment",
-            Setup::new([Client::new(0, [Op::Get])])
+            Config::new([Client::new(0, [Op::Get])])
                 .planted([0, 1], Planted::tombstone(2))
                 .late(1, 2, Planted::proposed(1, "1"))
                 .attempts(2)
@@ -597,7 +599,7 @@ fn purges() -> Vec<Named> {
         entry(
             "ring-purge-twice",
             "two tombstones are purged in either order, and a write from between them comes late",
-            Setup::new([Client::new(0, [Op::Get])])
+            Config::new([Client::new(0, [Op::Get])])
                 .of_two()
                 .planted([0, 1], Planted::tombstone(3))
                 .behind(Planted::tombstone(1))
@@ -608,7 +610,7 @@ fn purges() -> Vec<Named> {
         entry(
             "ring-purge-write",
             "two gateways write where a tombstone is, which is purged at any moment",
-            Setup::new([Client::new(0, [Op::Increment(1)]), Client::new(1, [Op::Increment(1)])])
+            Config::new([Client::new(0, [Op::Increment(1)]), Client::new(1, [Op::Increment(1)])])
                 .planted([0, 1, 2], Planted::tombstone(1))
                 .attempts(1)
                 .sweeps()
@@ -627,7 +629,7 @@ fn purges_early() -> Vec<Named> {
         "ring-purge-half",
         "a delete has come to one of three and is under way to another, its tombstone is swept at \
          any moment, and a client writes",
-        Setup::new([Client::new(0, [Op::Increment(1)])])
+        Config::new([Client::new(0, [Op::Increment(1)])])
             .planted([0], Planted { how: How::HalfDone, ..tombstone })
             .planted([1, 2], value)
             .late(0, 1, Planted { how: How::Proposed, ..tombstone })
@@ -642,7 +644,7 @@ fn purges_early() -> Vec<Named> {
 fn copies_as_votes() -> Vec<Named> {
     use Reached::*;
     let (old, new): (&[usize], &[usize]) = (&[0, 1, 2], &[1, 2, 3]);
-    let moving = |clients: Vec<Client>| Setup::new(clients).plan(&[(old, new), (new, new)]);
+    let moving = |clients: Vec<Client>| Config::new(clients).plan(&[(old, new), (new, new)]);
     let lister = |gateway| Client::new(gateway, [Op::Get, Op::Delete]).listing();
     let half_deleted = |n| Planted { how: How::HalfDone, ..Planted::tombstone(n) };
     let swap = Op::CompareAndSwap { expected: "".into(), new: "".into() };
@@ -650,7 +652,7 @@ fn copies_as_votes() -> Vec<Named> {
         entry(
             "ring-purge-copy",
             "a delete, a count and two reads, while replicas copy, sweep and purge at any moment",
-            Setup::new([
+            Config::new([
                 Client::new(0, [Op::Delete]),
                 Client::new(1, [Op::Increment(1)]),
                 Client::new(2, [Op::Get, Op::Get]),
@@ -666,7 +668,7 @@ fn copies_as_votes() -> Vec<Named> {
             "ring-purge-rewrite",
             "one of two has copied a tombstone below a promise; a client writes the key again as \
              it is, and then all purge it",
-            Setup::new([Client::new(0, [swap, Op::Get])])
+            Config::new([Client::new(0, [swap, Op::Get])])
                 .of_two()
                 .planted([0], Planted::tombstone(0))
                 .planted([1], Planted::tombstone(0).copied().promising(1))
@@ -681,7 +683,7 @@ fn copies_as_votes() -> Vec<Named> {
             "two writes are half done, a newcomer may fetch the earlier one, and a client lists \
              all keys in the new ring and deletes",
             moving(vec![lister(0)])
-                .views(0, 2)
+                .listing_in(2)
                 .planted([0], Planted::promise(2))
                 .planted([1], Planted::half_done(1, "1"))
                 .planted([2], half_deleted(2))
@@ -692,7 +694,7 @@ fn copies_as_votes() -> Vec<Named> {
             "ring-list-joint",
             "a client writes while a ring moves; another lists all keys in the joint view, and \
              deletes",
-            moving(vec![Client::new(0, [put("a")]), lister(1)]).views(0, 1).reached([
+            moving(vec![Client::new(0, [put("a")]), lister(1)]).listing_in(1).reached([
                 Fetched,
                 Listed,
                 ListedInDoubt,
@@ -705,7 +707,7 @@ fn copies_as_votes() -> Vec<Named> {
 /// Returns the purge models with tombstones of several keys, or with a single replica.
 fn purges_in_turn() -> Vec<Named> {
     use Reached::*;
-    let sweeps = |clients: Vec<Client>| Setup::new(clients).of_two().attempts(1).sweeps();
+    let sweeps = |clients: Vec<Client>| Config::new(clients).of_two().attempts(1).sweeps();
     let count = |gateway| Client::new(gateway, [Op::Increment(1), Op::Get]);
     vec![
         entry(
@@ -729,7 +731,7 @@ fn purges_in_turn() -> Vec<Named> {
         entry(
             "ring-purge-alone",
             "an only replica purges a tombstone at any moment, while two gateways write",
-            Setup { nodes: 1, ring: vec![0], ..sweeps(vec![count(0), count(1)]) }
+            Config { nodes: 1, ring: vec![0], ..sweeps(vec![count(0), count(1)]) }
                 .planted([0], Planted::tombstone(1))
                 .attempts(2)
                 .reached([PurgedByAll]),
@@ -737,9 +739,9 @@ fn purges_in_turn() -> Vec<Named> {
         entry(
             "ring-purge-other",
             "two gateways count up a new key, which has another version at a node that has purged",
-            Setup {
+            Config {
                 floored: Some(2),
-                ..Setup::new([0, 1].map(|it| Client::new(it, [Op::Increment(1)])))
+                ..Config::new([0, 1].map(|it| Client::new(it, [Op::Increment(1)])))
             }
             .recent(1)
             .attempts(3),
@@ -753,13 +755,13 @@ fn purges_in_turn() -> Vec<Named> {
 fn moves_to_one() -> Vec<Named> {
     use Reached::*;
     let value = Planted::value(1, "1");
-    let reader = || Setup::new([Client::new(0, [Op::Get])]).reached([ReadFound]);
+    let reader = || Config::new([Client::new(0, [Op::Get])]).reached([ReadFound]);
     let moves = |old: &[usize], new: &[usize]| {
-        Setup { ring: old.to_vec(), ..reader() }.plan(&[(old, new), (new, new)])
+        Config { ring: old.to_vec(), ..reader() }.plan(&[(old, new), (new, new)])
     };
     let missed = |new: &[usize]| {
-        let setup = moves(&[0, 1, 2], new).attempts(1);
-        setup.planted([0, 1], Planted::value(2, "2")).planted([2], value)
+        let config = moves(&[0, 1, 2], new).attempts(1);
+        config.planted([0, 1], Planted::value(2, "2")).planted([2], value)
     };
     vec![
         entry(
@@ -807,7 +809,7 @@ fn repairs() -> Vec<Named> {
             "ring-repair",
             "a write is half done at one of three, another compares and copies it, and a writer \
              goes on",
-            Setup::new([Client::new(0, [put("b")])])
+            Config::new([Client::new(0, [put("b")])])
                 .attempts(1)
                 .planted([0], value)
                 .repairs([2])
@@ -816,7 +818,7 @@ fn repairs() -> Vec<Named> {
         entry(
             "ring-repair-read",
             "a writer, one who reads twice, and a node that compares and is told that it is behind",
-            Setup::new([Client::new(0, [put("a")]), Client::new(1, [Op::Get, Op::Get])])
+            Config::new([Client::new(0, [put("a")]), Client::new(1, [Op::Get, Op::Get])])
                 .attempts(1)
                 .repairs([2])
                 .reached([ReadFound, CopyHeld, Repaired, BehindTold]),
@@ -824,7 +826,7 @@ fn repairs() -> Vec<Named> {
         entry(
             "ring-repair-told",
             "a value is in place at two of three, and who reads it tells the third",
-            Setup::new([Client::new(0, [Op::Get, Op::Increment(1)])])
+            Config::new([Client::new(0, [Op::Get, Op::Increment(1)])])
                 .attempts(1)
                 .planted([0, 1], value)
                 .repairs([])
@@ -833,7 +835,7 @@ fn repairs() -> Vec<Named> {
         entry(
             "ring-repair-write",
             "two gateways write, and a node compares and copies",
-            Setup::new([Client::new(0, [put("a")]), Client::new(1, [put("b")])])
+            Config::new([Client::new(0, [put("a")]), Client::new(1, [put("b")])])
                 .attempts(1)
                 .repairs([2])
                 .reached([CopyHeld, Repaired]),
@@ -849,7 +851,7 @@ fn repairs_beside() -> Vec<Named> {
         entry(
             "ring-repair-two",
             "two gateways write, a third client reads twice, and a node compares and copies",
-            Setup::new([
+            Config::new([
                 Client::new(0, [put("a")]),
                 Client::new(1, [put("b")]),
                 Client::new(1, [Op::Get, Op::Get]),
@@ -862,7 +864,7 @@ fn repairs_beside() -> Vec<Named> {
         entry(
             "ring-repair-crash",
             "a write ends at two of three, a node compares and copies, and any node crashes",
-            Setup::new([Client::new(0, [put("a"), Op::Get])])
+            Config::new([Client::new(0, [put("a"), Op::Get])])
                 .attempts(1)
                 .repairs([2])
                 .crashes(1, Mortal::Nodes)
@@ -871,7 +873,7 @@ fn repairs_beside() -> Vec<Named> {
         entry(
             "ring-repair-purge",
             "a copy of what was deleted is late, while the tombstone is swept at any moment",
-            Setup::new([Client::new(0, [Op::Get])])
+            Config::new([Client::new(0, [Op::Get])])
                 .attempts(1)
                 .planted([0, 1, 2], Planted::tombstone(2))
                 .late(1, 2, value)
@@ -882,7 +884,7 @@ fn repairs_beside() -> Vec<Named> {
         entry(
             "ring-repair-move",
             "a write is half done at one of two, the other copies it, and a ring of two moves",
-            Setup::new([Client::new(0, [Op::Increment(1)])])
+            Config::new([Client::new(0, [Op::Increment(1)])])
                 .of_two()
                 .attempts(2)
                 .planted([0], value)
@@ -904,7 +906,7 @@ fn moves() -> Vec<Named> {
         entry(
             "ring-move",
             "a value is in place at two of three, the ring moves, and a client reads",
-            Setup::new([Client::new(0, [Op::Get])])
+            Config::new([Client::new(0, [Op::Get])])
                 .planted([0, 1], value)
                 .plan(&[(old, new), (new, new)])
                 .attempts(2)
@@ -913,7 +915,7 @@ fn moves() -> Vec<Named> {
         entry(
             "ring-move-stale",
             "the newcomer holds what was deleted and purged while it was away",
-            Setup::new([Client::new(0, [Op::Get])])
+            Config::new([Client::new(0, [Op::Get])])
                 .planted([3], value)
                 .plan(&[(old, new), (new, new)])
                 .attempts(2)
@@ -923,7 +925,7 @@ fn moves() -> Vec<Named> {
             "ring-move-spans",
             "a newcomer that holds what was deleted and purged fetches two spans, one after the \
              other: the later has the key",
-            Setup::new([Client::new(0, [Op::Get])])
+            Config::new([Client::new(0, [Op::Get])])
                 .of_two()
                 .planted([2], value)
                 .plan(&[(pair, three), (three, three)])
@@ -934,7 +936,7 @@ fn moves() -> Vec<Named> {
         entry(
             "ring-move-spans-write",
             "the same, and a client writes and reads",
-            Setup::new([Client::new(0, count.clone())])
+            Config::new([Client::new(0, count.clone())])
                 .of_two()
                 .planted([0, 1], Planted::value(2, "2"))
                 .planted([2], value)
@@ -946,7 +948,7 @@ fn moves() -> Vec<Named> {
         entry(
             "ring-move-write",
             "the ring moves, and a client writes and reads",
-            Setup::new([Client::new(0, count)])
+            Config::new([Client::new(0, count)])
                 .planted([0, 1, 2], value)
                 .plan(&[(old, new), (new, new)])
                 .attempts(3)
@@ -965,7 +967,7 @@ fn moves_two() -> Vec<Named> {
         entry(
             "ring-move-read",
             "the ring moves, with a writer and one who reads twice",
-            Setup::new([Client::new(0, [put("a")]), Client::new(1, [Op::Get, Op::Get])])
+            Config::new([Client::new(0, [put("a")]), Client::new(1, [Op::Get, Op::Get])])
                 .planted([0, 1, 2], value)
                 .plan(&[(old, new), (new, new)])
                 .attempts(1)
@@ -975,7 +977,7 @@ fn moves_two() -> Vec<Named> {
         entry(
             "ring-move-writers",
             "the ring moves, with two who count up",
-            Setup::new([Client::new(0, [Op::Increment(1)]), Client::new(1, [Op::Increment(1)])])
+            Config::new([Client::new(0, [Op::Increment(1)]), Client::new(1, [Op::Increment(1)])])
                 .planted([0, 1, 2], value)
                 .plan(&[(old, new), (new, new)])
                 .attempts(1)
@@ -985,7 +987,7 @@ fn moves_two() -> Vec<Named> {
         entry(
             "ring-move-two",
             "the ring moves, with two who write, of which one then reads",
-            Setup::new([Client::new(0, [put("a"), Op::Get]), Client::new(1, [put("b")])])
+            Config::new([Client::new(0, [put("a"), Op::Get]), Client::new(1, [put("b")])])
                 .planted([0, 1, 2], value)
                 .plan(&[(old, new), (new, new)])
                 .attempts(1)
@@ -995,7 +997,7 @@ fn moves_two() -> Vec<Named> {
         entry(
             "ring-move-epoch",
             "two writers, one of whom need not hear that the ring moves",
-            Setup::new([
+            Config::new([
                 Client::new(0, count),
                 Client::new(1, [Op::Increment(1), Op::Increment(1)]),
             ])
@@ -1018,7 +1020,7 @@ fn moves_late() -> Vec<Named> {
         entry(
             "ring-move-half",
             "two writes are half done, at one of three each, the ring moves, a client reads twice",
-            Setup::new([Client::new(0, [Op::Get, Op::Get])])
+            Config::new([Client::new(0, [Op::Get, Op::Get])])
                 .planted([0], Planted::half_done(1, "1"))
                 .planted([1], Planted::promise(2))
                 .planted([2], Planted::half_done(2, "10"))
@@ -1029,7 +1031,7 @@ fn moves_late() -> Vec<Named> {
         entry(
             "ring-move-over",
             "two writes are half done, the third node has the value before them, and the ring moves",
-            Setup::new([])
+            Config::new([])
                 .planted([0], Planted::half_done(2, "2"))
                 .planted([1], value.promising(3))
                 .planted([2], Planted::half_done(3, "11"))
@@ -1040,7 +1042,7 @@ fn moves_late() -> Vec<Named> {
         entry(
             "ring-move-copied",
             "a write is half done at one of three, another has a copy, and two nodes come",
-            Setup::new([])
+            Config::new([])
                 .planted([0], Planted::half_done(1, "1"))
                 .planted([1], Planted::half_done(1, "1").copied().promising(2))
                 .planted([2], Planted::half_done(2, "10"))
@@ -1051,7 +1053,7 @@ fn moves_late() -> Vec<Named> {
         entry(
             "ring-move-missed",
             "a newcomer fetches, misses a write, and fetches again for the view that comes instead",
-            Setup::new([Client::new(0, [put("a")])])
+            Config::new([Client::new(0, [put("a")])])
                 .plan(&[(old, &[1, 2, 3]), (old, other), (other, other)])
                 .attempts(1)
                 .reached([Fetched, NewRingServes]),
@@ -1059,7 +1061,7 @@ fn moves_late() -> Vec<Named> {
         entry(
             "ring-move-again",
             "a newcomer fetches, misses the end of that move, and fetches for the same move again",
-            Setup::new([])
+            Config::new([])
                 .planted([0, 1], value)
                 .plan(&[(old, &[1, 2, 3]), (old, old), (old, &[1, 2, 3])])
                 .attempts(1)
@@ -1068,7 +1070,7 @@ fn moves_late() -> Vec<Named> {
         entry(
             "ring-parts",
             "a newcomer gets two keys, one at a time, while a client reads the second",
-            Setup::new([Client::new(0, [Op::Get])])
+            Config::new([Client::new(0, [Op::Get])])
                 .planted([0, 1], value)
                 .plan(&[(old, &[1, 2, 3]), (&[1, 2, 3], &[1, 2, 3])])
                 .parts()
@@ -1078,7 +1080,7 @@ fn moves_late() -> Vec<Named> {
         entry(
             "ring-parts-crash",
             "the same of a ring of two, and a node crashes",
-            Setup::new([Client::new(0, [Op::Get])])
+            Config::new([Client::new(0, [Op::Get])])
                 .of_two()
                 .planted([0, 1], value)
                 .plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])])
@@ -1113,7 +1115,7 @@ fn moves_in_parts() -> Vec<Named> {
             "ring-parts-half",
             "two writes are half done, and a newcomer gets two keys, one at a time: a node that \
              lacks the first has told so, and not yet given the second",
-            Setup::new([])
+            Config::new([])
                 .first_of_parts()
                 .planted([0], Planted::half_done(1, "1"))
                 .planted([1], Planted::promise(2))
@@ -1126,7 +1128,7 @@ fn moves_in_parts() -> Vec<Named> {
             "ring-move-crowd",
             "two newcomers hold what was deleted and purged while they were away, behind more keys \
              than are read from a store at a time: they forget it, and get all that there is",
-            Setup::new([Client::new(0, [Op::Get, Op::Get])])
+            Config::new([Client::new(0, [Op::Get, Op::Get])])
                 .of_two()
                 .planted([2, 3], Planted::value(1, "1"))
                 .plan(&[(pair, new), (new, new)])
@@ -1143,7 +1145,7 @@ fn pairs() -> Vec<Named> {
     use Reached::*;
     let (old, new, other): (&[usize], &[usize], &[usize]) = (&[0, 1], &[1, 2], &[0, 2]);
     let value = Planted::value(1, "1");
-    let pair = |clients: Vec<Client>| Setup::new(clients).of_two().planted([0, 1], value);
+    let pair = |clients: Vec<Client>| Config::new(clients).of_two().planted([0, 1], value);
     let count = || Client::new(0, [Op::Increment(1), Op::Get]);
     let writers = || {
         let writer = |gateway| Client::new(gateway, [Op::Increment(1)]);
@@ -1191,7 +1193,7 @@ fn pairs() -> Vec<Named> {
             "ring-pair-sweep",
             "a tombstone is swept at any moment, while its key moves away from a node and comes \
              back",
-            Setup::new([Client::new(0, [Op::Get])])
+            Config::new([Client::new(0, [Op::Get])])
                 .of_two()
                 .planted([0, 1], Planted::tombstone(1))
                 .plan(&[(old, new), (new, new), (new, old), (old, old)])
@@ -1215,7 +1217,7 @@ fn pairs() -> Vec<Named> {
 fn pairs_coordinated() -> Vec<Named> {
     use Reached::*;
     let value = Planted::value(1, "1");
-    let pair = |clients: Vec<Client>| Setup::new(clients).of_two().planted([0, 1], value);
+    let pair = |clients: Vec<Client>| Config::new(clients).of_two().planted([0, 1], value);
     let count = || Client::new(0, [Op::Increment(1), Op::Get]);
     vec![
         entry(
@@ -1249,7 +1251,7 @@ fn pairs_coordinated() -> Vec<Named> {
         entry(
             "ring-change",
             "the only coordinator is replaced while a node joins and a client writes",
-            Setup { ring: vec![0], ..Setup::new([Client::new(0, [Op::Increment(1)])]).of_two() }
+            Config { ring: vec![0], ..Config::new([Client::new(0, [Op::Increment(1)])]).of_two() }
                 .planted([0], value)
                 .views(1, 3)
                 .with_standby()
@@ -1269,7 +1271,7 @@ fn pairs_coordinated() -> Vec<Named> {
             "ring-pair-late",
             "a newcomer has all that one joint view gives it, and says so late: the next one gives \
              it more",
-            Setup { deadlines: true, ..Setup::new([Client::new(0, [Op::Increment(1)])]) }
+            Config { deadlines: true, ..Config::new([Client::new(0, [Op::Increment(1)])]) }
                 .of_two()
                 .nodes(3)
                 .planted([1], value)
@@ -1287,7 +1289,7 @@ fn pairs_told() -> Vec<Named> {
     use Reached::*;
     let value = Planted::value(1, "1");
     let pair = |ops: Vec<Op>| {
-        Setup::new([Client::new(0, ops)]).of_two().nodes(3).planted([0, 1], value).views(1, 2)
+        Config::new([Client::new(0, ops)]).of_two().nodes(3).planted([0, 1], value).views(1, 2)
     };
     vec![
         entry(
@@ -1324,7 +1326,7 @@ fn coordinated() -> Vec<Named> {
         entry(
             "ring-join",
             "a fourth node joins a ring of three",
-            Setup::new([count()])
+            Config::new([count()])
                 .nodes(4)
                 .planted([0, 1, 2], value)
                 .views(1, 2)
@@ -1335,7 +1337,7 @@ fn coordinated() -> Vec<Named> {
         entry(
             "ring-leave",
             "one of four leaves of its own will",
-            Setup { ring: vec![0, 1, 2, 3], ..Setup::new([count()]) }
+            Config { ring: vec![0, 1, 2, 3], ..Config::new([count()]) }
                 .nodes(4)
                 .planted([0, 1, 2, 3], value)
                 .leaves(1)
@@ -1347,7 +1349,7 @@ fn coordinated() -> Vec<Named> {
         entry(
             "ring-gone",
             "one of four is gone, and while the ring moves so is another: one who reads",
-            Setup { ring: vec![0, 1, 2, 3], ..Setup::new([Client::new(0, [Op::Get])]) }
+            Config { ring: vec![0, 1, 2, 3], ..Config::new([Client::new(0, [Op::Get])]) }
                 .nodes(4)
                 .planted([0, 1, 2, 3], value)
                 .gone([0])
@@ -1360,7 +1362,7 @@ fn coordinated() -> Vec<Named> {
         entry(
             "ring-council",
             "three coordinators hear of different suspicions",
-            Setup { ring: vec![0, 1, 2, 3], ..Setup::new([Client::new(0, [Op::Get])]) }
+            Config { ring: vec![0, 1, 2, 3], ..Config::new([Client::new(0, [Op::Get])]) }
                 .nodes(4)
                 .planted([0, 1, 2, 3], value)
                 .gone([0])
@@ -1381,7 +1383,7 @@ fn reforms() -> Vec<Named> {
         entry(
             "ring-reform",
             "an operator gives up two of three, who live and have not heard: not linearizable",
-            Setup::new([Client::new(0, [put("a"), Op::Get])])
+            Config::new([Client::new(0, [put("a"), Op::Get])])
                 .planted([0, 1, 2], value)
                 .gone([1, 2])
                 .reform()
@@ -1393,7 +1395,7 @@ fn reforms() -> Vec<Named> {
             "ring-give-up",
             "two of three are gone, as some report, and two of three coordinators would give \
              them up",
-            Setup::new([])
+            Config::new([])
                 .planted([0, 1, 2], value)
                 .gone([1, 2])
                 .views(3, 1)
@@ -1403,15 +1405,15 @@ fn reforms() -> Vec<Named> {
         entry(
             "ring-give-up-one",
             "the same, and one of three coordinators would give them up",
-            Setup::new([]).planted([0, 1, 2], value).gone([1, 2]).views(3, 1).gives_up([0]),
+            Config::new([]).planted([0, 1, 2], value).gone([1, 2]).views(3, 1).gives_up([0]),
         ),
         entry(
             "ring-reform-move",
             "the only old replica is force-removed during a move: the newcomer keeps its copy",
-            Setup { ring: vec![0], ..Setup::new([Client::new(0, [Op::Get])]).of_two() }
+            Config { ring: vec![0], ..Config::new([Client::new(0, [Op::Get])]).of_two() }
                 .planted([0], value)
                 .gone([0])
-                .reform()
+                .reform_during_move()
                 .views(1, 2)
                 .attempts(3)
                 .reached([ReadFound, Fetched]),
@@ -1420,7 +1422,7 @@ fn reforms() -> Vec<Named> {
             "ring-reform-all",
             "an operator gives up all who have a key: whoever gets it then does not show what it \
              had before",
-            Setup::new([Client::new(0, [Op::Get, Op::Get])])
+            Config::new([Client::new(0, [Op::Get, Op::Get])])
                 .of_two()
                 .planted([1], value)
                 .spans("y", 1, 1)
@@ -1433,10 +1435,10 @@ fn reforms() -> Vec<Named> {
         entry(
             "ring-reform-five",
             "two of five replicas are force-removed: a write that one survivor has is kept",
-            Setup {
+            Config {
                 ring: (0..5).collect(),
                 replicas: 5,
-                ..Setup::new([Client::new(0, [Op::Get])])
+                ..Config::new([Client::new(0, [Op::Get])])
             }
             .nodes(5)
             .planted([2, 3, 4], value)

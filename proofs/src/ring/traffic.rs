@@ -1,4 +1,4 @@
-//! The setting of a built-in model for which the released [`Setup`] has no field.
+//! How a model's clients send their writes.
 
 use chainring_model::kv::Op;
 

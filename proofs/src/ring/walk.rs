@@ -1,6 +1,7 @@
 //! Generates ring configurations for random walks, with every production feature enabled.
 
 use super::actor::{Actor, Model};
+use super::config::{Client, Config, CrashTargets, InitialRegister};
 use super::invariants::{
     ON_DISK, are_annotations_kept, are_promises_on_disk, is_at_most_once, is_durable,
     is_gone_for_good, is_held, is_listed_chosen, is_one_lineage, is_one_value_per_ballot,
@@ -8,7 +9,6 @@ use super::invariants::{
 };
 use super::machine::ANNOTATED_KEY;
 use super::model::{note_listing, note_views};
-use super::setup::{Client, CrashTargets, InitialRegister, Setup};
 use super::world::access::AnyActor;
 use super::world::{Access, DEFAULT_RECENT, EPOCH, ProofStore, StoredNode, decided};
 use crate::checker::intern::QuickMap;
@@ -31,8 +31,8 @@ const LENGTHS: [usize; 4] = [250, 250, 250, 1_000];
 /// A limit on attempts per operation, so high that no random walk reaches it.
 const ATTEMPTS: u32 = 1_000;
 
-/// Draws a random configuration.
-pub fn draw(rng: &mut SeededRng) -> Setup {
+/// Draws a random configuration without groups. [`groups`](super::groups) runs it with them.
+pub fn draw(rng: &mut SeededRng) -> Config {
     let mut workload = Workload::draw(rng);
     let gateways = rng.pick(&[2, 3, 4]);
     let clients: Vec<_> = (0..rng.pick(&[3, 3, 4]))
@@ -43,50 +43,52 @@ pub fn draw(rng: &mut SeededRng) -> Setup {
             lists: rng.below(4) == 0 && workload.fits_one_page(),
         })
         .collect();
-    let setup = Setup::new(clients).attempts(ATTEMPTS).recent(rng.pick(&[1, 2, 3, DEFAULT_RECENT]));
-    let setup = match rng.below(5) {
-        0 | 1 => setup,
-        2 | 3 => planned(setup, rng),
-        _ => coordinated(setup, rng),
+    let config =
+        Config::new(clients).attempts(ATTEMPTS).recent(rng.pick(&[1, 2, 3, DEFAULT_RECENT]));
+    let config = match rng.below(5) {
+        0 | 1 => config,
+        2 | 3 => planned(config, rng),
+        _ => coordinated(config, rng),
     };
-    let replicas = setup.replicas_of_key();
+    let replicas = config.replicas_of_key();
     let holders = rng.pick(&[0, 2, 2, 3]);
     let skipped = rng.below(3) as usize;
     let holders = replicas.into_iter().cycle().skip(skipped).take(holders);
-    let nodes = 0..setup.nodes;
-    let setup = setup.planted(holders, InitialRegister::value(0, "1")).shipped(nodes);
+    let nodes = 0..config.nodes;
+    let config = config.planted(holders, InitialRegister::value(0, "1")).shipped(nodes);
     let mortal = rng.pick(&[CrashTargets::Whole, CrashTargets::All]);
-    let has_standby = setup.plan.is_empty() && setup.coordinators == 3 && rng.below(2) == 0;
-    let setup = Setup { reached: Vec::new(), ..setup.unbounded(mortal, has_standby) };
+    let has_standby = config.plan.is_empty() && config.coordinators == 3 && rng.below(2) == 0;
+    let config = if has_standby { config.with_standby() } else { config };
+    let config = Config { reached: Vec::new(), ..config.unbounded(mortal).without_groups() };
     match rng.below(8) {
-        0 => with_runs(setup, rng),
+        0 => with_runs(config, rng),
         // The initial registers stay in place only if every member holds every key.
-        1..=3 if setup.ring.len() == 3 => setup.annotated(),
-        4 => mixed(setup),
-        _ => setup.in_batches(),
+        1..=3 if config.ring.len() == 3 => config.annotated(),
+        4 => mixed(config),
+        _ => config.in_batches(),
     }
 }
 
 /// Sends batches, but for the second client. It sends single operations, as a node does to rewrite,
 /// list and flush keys.
-fn mixed(setup: Setup) -> Setup {
-    let operations = setup.clients[1].ops.clone();
-    let mut setup = setup.in_batches();
-    for (sent, operation) in setup.clients[1].ops.iter_mut().zip(operations) {
+fn mixed(config: Config) -> Config {
+    let operations = config.clients[1].ops.clone();
+    let mut config = config.in_batches();
+    for (sent, operation) in config.clients[1].ops.iter_mut().zip(operations) {
         if *operation.0 != *ANNOTATED_KEY.as_bytes() {
             *sent = operation;
         }
     }
-    setup
+    config
 }
 
 /// Gives each client two batches of several commands on the key `y`, which may expire.
-fn with_runs(mut setup: Setup, rng: &mut SeededRng) -> Setup {
-    for client in &mut setup.clients {
+fn with_runs(mut config: Config, rng: &mut SeededRng) -> Config {
+    for client in &mut config.clients {
         client.lists = false;
         client.ops = (0..2).map(|_| ("y".into(), draw_batch(rng))).collect();
     }
-    Setup { key: "y", planted: Vec::new(), ..setup }
+    Config { key: "y", planted: Vec::new(), ..config }
 }
 
 fn draw_batch(rng: &mut SeededRng) -> Op {
@@ -102,28 +104,28 @@ fn draw_batch(rng: &mut SeededRng) -> Op {
 
 /// Adds an oracle (a scripted stand-in for the coordinators) that replaces a node once or twice.
 /// Its views are known beforehand, so clients can list keys in any of them.
-fn planned(setup: Setup, rng: &mut SeededRng) -> Setup {
+fn planned(config: Config, rng: &mut SeededRng) -> Config {
     let mut rings = vec![vec![0, 1, 2], vec![1, 2, 3]];
     rings.extend(rng.pick(&[None, None, Some(vec![0, 2, 3]), Some(vec![2, 3, 4])]));
     let steps = rings.windows(2).flat_map(|pair| [(&*pair[0], &*pair[1]), (&*pair[1], &*pair[1])]);
     let plan: Vec<_> = steps.collect();
-    setup.plan(&plan).views(0, rng.below(plan.len() as u64 + 1))
+    config.plan(&plan).listing_in(rng.below(plan.len() as u64 + 1))
 }
 
 /// Adds three coordinators, and nodes that join, leave and are reported as failed.
-fn coordinated(setup: Setup, rng: &mut SeededRng) -> Setup {
+fn coordinated(config: Config, rng: &mut SeededRng) -> Config {
     let (members, nodes) = rng.pick(&[(3, 4), (4, 4), (4, 5)]);
-    let setup = Setup { ring: (0..members).collect(), ..setup.nodes(nodes).views(3, 0) };
+    let config = Config { ring: (0..members).collect(), ..config.nodes(nodes).views(3, 0) };
     let mut any = || rng.below(nodes as u64) as usize;
-    let setup = setup.gone([any()]).gone([]);
-    if any() < 2 { setup.leaves(any()).stays() } else { setup }
+    let config = config.gone([any()]).gone([]);
+    if any() < 2 { config.leaves(any()).stays() } else { config }
 }
 
 /// A property of a system whose registers remember so many operations, with its name.
 type Judge = (&'static str, fn(&System, usize) -> bool);
 
 /// Returns the invariants of a configuration that do not need its actors.
-fn invariants(setup: &Setup) -> Vec<Judge> {
+fn invariants(config: &Config) -> Vec<Judge> {
     let mut all: Vec<Judge> = vec![
         (Claim::Linearizable.name(), |it, _| it.history().is_linearizable()),
         (Claim::ListingsCurrent.name(), |it, _| it.history().are_listings_current()),
@@ -136,13 +138,13 @@ fn invariants(setup: &Setup) -> Vec<Judge> {
         (Claim::EpochsAdvance.name(), |it, _| it.history().decisions().advance()),
         (Claim::IncarnationsGrow.name(), |it, _| it.history().starts_grow()),
     ];
-    if setup.has_runs() {
+    if config.has_runs() {
         all.retain(|(name, _)| *name != Claim::Held.name());
     }
-    if setup.is_annotated() {
+    if config.is_annotated() {
         all.push((ANNOTATIONS_KEPT, |it, _| are_annotations_kept(it)));
     }
-    if setup.purges_one_key_in_place() {
+    if config.purges_one_key_in_place() {
         all.push((Claim::GoneForGood.name(), |it, _| is_gone_for_good(it)));
         all.push((PURGED_IS_CHOSEN, is_purged_chosen));
     }
@@ -151,12 +153,12 @@ fn invariants(setup: &Setup) -> Vec<Judge> {
 }
 
 /// Prepares a model and its invariants for a random walk.
-pub fn walked(setup: &Setup, model: Model) -> Walked<Actor> {
-    let recent = setup.recent;
+pub fn walked(config: &Config, model: Model) -> Walked<Actor> {
+    let recent = config.recent;
     let boxed = |(name, holds): Judge| -> Invariant<Actor> {
         (name, Box::new(move |it| holds(it, recent)))
     };
-    let mut invariants = Vec::from_iter(invariants(setup).into_iter().map(boxed));
+    let mut invariants = Vec::from_iter(invariants(config).into_iter().map(boxed));
     let actors = model.actors().to_vec();
     let has_groups = actors.iter().any(|actor| actor.traffic.has_groups());
     let is_listed = move |it: &System| {
@@ -179,10 +181,10 @@ pub fn walked(setup: &Setup, model: Model) -> Walked<Actor> {
 }
 
 /// Removes the bounds of a user's system, so that it can be walked, and returns them separately.
-pub fn unbounded(setup: Setup) -> (Setup, Bounds<Actor>) {
-    let (crashes, last_epoch) = (setup.crashes, EPOCH + setup.views);
+pub fn unbounded(config: Config) -> (Config, Bounds<Actor>) {
+    let (crashes, last_epoch) = (config.crashes, EPOCH + config.views);
     let bounds = Bounds { crashes, last_epoch, decided: |store| Some(decided(store)?.epoch) };
-    (Setup { reached: Vec::new(), ..setup.unbounded(CrashTargets::All, false) }, bounds)
+    (Config { reached: Vec::new(), ..config.unbounded(CrashTargets::All) }, bounds)
 }
 
 type System = Live<Actor>;

@@ -1,56 +1,71 @@
-//! A common type for mutants that lack a [`Mechanism`] and mutants that break a [`Rule`].
+//! A mutant of a protocol, and the search for its counterexample.
 
-use crate::catalogue::{Entry, Lack};
-use crate::checker::run::Watcher;
-use crate::mutants::{self, Catch, Mutant};
-use crate::rules::{self, Breach};
-use chainring_model::{Mechanism, Rule};
+use crate::checker::crash_points::Order;
+use crate::checker::run::{Options, Report, Search, Watcher};
+use crate::checker::schedule::Followed;
+use crate::compat::catalogue::Released;
+use crate::models::controls::{self, Control};
+use crate::models::{self, ActorSystem, HasSystem, Steps};
+use crate::mutants::MutantResult;
+use chainring_model::internal::Rule;
+use std::time::Instant;
 
 /// A protocol with one deliberate bug, and the model and property that catch it.
 #[derive(Clone, Debug)]
-pub struct AnyMutant(Kind);
-
-#[derive(Clone, Debug)]
-enum Kind {
-    Mechanism(Mutant),
-    Rule(Breach),
+pub struct AnyMutant {
+    pub(crate) control: Control,
+    pub(crate) system: ActorSystem,
+    pub(crate) released: Released,
 }
 
 impl AnyMutant {
     /// Returns every mutant.
     pub fn all() -> Vec<Self> {
-        let mechanisms = mutants::all().into_iter().map(Kind::Mechanism);
-        mechanisms.chain(rules::all().into_iter().map(Kind::Rule)).map(AnyMutant).collect()
+        controls::all().map(Self::of).collect()
     }
 
     /// Returns the name of every mutant.
     pub fn names() -> impl Iterator<Item = &'static str> {
-        let mechanisms = Mechanism::ALL.iter().map(|lacks| lacks.mutant());
-        mechanisms.chain(Rule::ALL.iter().map(|rule| rule.mutant()))
+        controls::all().map(|control| control.name)
     }
 
     /// Returns the mutant of this name.
     pub fn named(name: &str) -> Option<Self> {
-        match Mechanism::ALL.iter().find(|lacks| lacks.mutant() == name) {
-            Some(lacks) => Some(AnyMutant::from(*lacks)),
-            None => rules::all().into_iter().find(|it| it.rule.mutant() == name).map(Self::from),
+        controls::all().find(|control| control.name == name).map(Self::of)
+    }
+
+    /// Returns the mutant without a rule, unless only components' models break that.
+    pub(crate) fn without(rule: Rule) -> Option<Self> {
+        controls::of(rule).map(Self::of)
+    }
+
+    fn of(control: Control) -> Self {
+        let mut system = models::find(control.model).expect("a control names a model");
+        if control.rule == Rule::SaveThenSend {
+            system.steps = Steps::CrashPoints(Order::SendFirst);
         }
+        AnyMutant { control, system, released: Released::new() }
+    }
+
+    /// Returns this mutant with another model, property and scripted counterexample.
+    pub(crate) fn caught_by(
+        self,
+        system: ActorSystem,
+        property: &'static str,
+        schedule: Option<&'static str>,
+    ) -> Self {
+        let control = Control { model: system.name, property, schedule, ..self.control };
+        AnyMutant { control, system, released: Released::new() }
     }
 
     /// Returns the mutant's name, as `chainring check --mutants --list` prints it.
     pub fn name(&self) -> &'static str {
-        match &self.0 {
-            Kind::Mechanism(mutant) => mutant.lacks.mutant(),
-            Kind::Rule(breach) => breach.rule.mutant(),
-        }
+        self.control.name
     }
 
     /// Describes the rule that the real protocol keeps and this mutant breaks.
     pub fn rule(&self) -> String {
-        let sentence = match &self.0 {
-            Kind::Mechanism(mutant) => mutant.lacks.sentence(),
-            Kind::Rule(breach) => breach.rule.sentence(),
-        };
+        let sentence = self.control.rule.sentence();
         let mut letters = sentence.strip_prefix("Ring: ").unwrap_or(sentence).chars();
         letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect()
     }
@@ -65,55 +80,71 @@ impl AnyMutant {
         )
     }
 
-    /// Returns the model that catches the mutant.
-    pub fn entry(&self) -> &Entry {
-        match &self.0 {
-            Kind::Mechanism(Mutant { entry, .. }) | Kind::Rule(Breach { entry, .. }) => entry,
-        }
-    }
-
     /// Returns the name of the property that the mutant violates in its model.
     pub fn violates(&self) -> &'static str {
-        match &self.0 {
-            Kind::Mechanism(mutant) => mutant.falls.name(),
-            Kind::Rule(breach) => breach.violates(),
-        }
+        self.control.property
+    }
+
+    /// Returns the scripted counterexample, for a mutant whose search would take too long.
+    pub(crate) fn schedule(&self) -> Option<&'static str> {
+        self.control.schedule
+    }
+
+    pub(crate) fn lack(&self) -> Option<Rule> {
+        Some(self.control.rule)
     }
 
     /// Searches the mutant's model for the shortest counterexample, or replays the mutant's
     /// scripted counterexample if it has one.
-    pub fn hunt(&self, progress: Option<Watcher>) -> Catch {
-        match &self.0 {
-            Kind::Mechanism(mutant) => mutant.hunt_watched(progress),
-            Kind::Rule(breach) => breach.hunt(progress),
+    pub fn hunt(&self, progress: Option<Watcher>) -> MutantResult {
+        if let Some(schedule) = self.control.schedule {
+            return self.follow(schedule);
+        }
+        let options = Options {
+            search: Search::Breadth,
+            threads: 1, // so that lengths and counts are the same every time
+            until: Some(self.violates()),
+            progress,
+            most: None,
+        };
+        let report = self.system.run(self.lack(), &options);
+        let verdict = report.verdict(self.violates());
+        let trace = verdict.and_then(|verdict| verdict.trace.as_ref());
+        MutantResult {
+            mutant: self.name(),
+            model: self.system.name,
+            property: self.violates(),
+            caught: verdict.is_some_and(|verdict| !verdict.stands),
+            stuck: None,
+            length: trace.map_or(0, |trace| trace.steps.len()),
+            states: report.unique_states,
+            report,
         }
     }
 
-    /// Returns the scripted counterexample, for a mutant whose search would take too long.
-    pub(super) fn schedule(&self) -> Option<&'static str> {
-        match &self.0 {
-            Kind::Mechanism(Mutant { schedule, .. }) | Kind::Rule(Breach { schedule, .. }) => {
-                *schedule
-            }
-        }
-    }
-
-    pub(crate) fn lack(&self) -> Lack {
-        match &self.0 {
-            Kind::Mechanism(mutant) => Some(mutant.lacks).into(),
-            Kind::Rule(breach) => Lack(Some(breach.rule.into())),
-        }
+    fn follow(&self, schedule: &str) -> MutantResult {
+        let start = Instant::now();
+        let Followed { fell, stuck, trace } =
+            self.system.follow(self.lack(), schedule, Some(self.violates()));
+        let length = trace.steps.len();
+        let caught = fell.is_some();
+        let report = Report {
+            name: self.system.name.to_string(),
+            configuration: self.system.configuration(),
+            exhaustive: false,
+            unique_states: length,
+            states: length,
+            depth: length,
+            seconds: start.elapsed().as_secs_f64(),
+            properties: fell.into_iter().collect(),
+        };
+        let (mutant, model, property) = (self.name(), self.system.name, self.violates());
+        MutantResult { mutant, model, property, caught, stuck, length, states: length, report }
     }
 }
 
-impl From<Mechanism> for AnyMutant {
-    fn from(lacks: Mechanism) -> Self {
-        AnyMutant(Kind::Mechanism(mutants::of(lacks)))
-    }
-}
-
-impl From<Breach> for AnyMutant {
-    fn from(breach: Breach) -> Self {
-        AnyMutant(Kind::Rule(breach))
+impl HasSystem for AnyMutant {
+    fn system(&self) -> &ActorSystem {
+        &self.system
     }
 }

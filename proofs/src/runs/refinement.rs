@@ -3,14 +3,15 @@
 //! Each mutant must fail, unless `unspecified.txt` says why no specification has its rule.
 
 use super::AnyMutant;
-use crate::catalogue::{Entry, Lack, Question};
 use crate::checker::explore::Erased;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::state::{CheckedState, Internable};
 use crate::history::Recorder;
+use crate::models::{ActorSystem, Question};
 use crate::picture::Ending;
 use crate::refinement::REFINES;
+use chainring_model::internal::Rule;
 use chainring_model::prune::Prune;
 use stateright::{Checker, Model};
 
@@ -38,15 +39,16 @@ pub fn hunt(mutant: &AnyMutant) -> Option<String> {
 
 #[doc(hidden)]
 pub fn hunt_within(mutant: &AnyMutant, max_states: usize) -> Option<String> {
-    let (entry, lack) = (mutant.entry(), mutant.lack());
-    let Some(schedule) = mutant.schedule() else { return search(entry, lack, max_states) };
-    let path = entry.follow_lacking(lack, schedule, Some(mutant.violates())).trace.path;
-    failure(&entry.ask_of(lack, Pruning::Steps, Alone), &path)
+    let system = &mutant.system;
+    let lack = mutant.lack();
+    let Some(schedule) = mutant.schedule() else { return search(system, lack, max_states) };
+    let path = system.follow(lack, schedule, Some(mutant.violates())).trace.path;
+    failure(&system.ask_of(lack, Pruning::Steps, Alone), &path)
 }
 
 /// Searches breadth first for a call that fails the check.
-fn search(entry: &Entry, lack: Lack, max_states: usize) -> Option<String> {
-    let checker = entry.ask(lack, Alone).checker().target_state_count(max_states);
+fn search(system: &ActorSystem, lack: Option<Rule>, max_states: usize) -> Option<String> {
+    let checker = system.ask(lack, Alone).checker().target_state_count(max_states);
     let checker = checker.spawn_bfs().join();
     failure(checker.model(), &checker.discovery(REFINES)?.encode(checker.model()))
 }

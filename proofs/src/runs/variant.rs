@@ -2,7 +2,6 @@
 
 use super::overview::{Overview, of_chain, of_ring};
 use super::{AnyMutant, Follow};
-use crate::catalogue::{self, Entry, Lack, Steps, Subject};
 use crate::checker::explore::{
     ActorView, Mapped, MappedCall, Position, Sight, StepName, Stepper, downcast, serve,
     shortest_violation, until_violated,
@@ -13,8 +12,11 @@ use crate::checker::run::{
     Finding, Options, Report, Search, Verdict, Watcher, breadth_first_within,
 };
 use crate::checker::schedule::Followed;
+use crate::compat::catalogue::Released;
+use crate::models::{self, ActorSystem, Config, HasSystem, Steps};
 use crate::mutants::Catch;
 use crate::picture::{Ending, Picture};
+use chainring_model::internal::Rule;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,8 +24,9 @@ use std::time::Duration;
 /// A model together with the protocol variant that it runs: the real protocol or a mutant.
 #[derive(Clone, Debug)]
 pub struct Variant {
-    pub(super) entry: Entry,
-    pub(super) mutant: Option<AnyMutant>,
+    system: ActorSystem,
+    mutant: Option<AnyMutant>,
+    pub(crate) released: Released,
 }
 
 /// A state of a model, with the contents of its actors.
@@ -49,24 +52,27 @@ pub struct Inspection {
     pub enabled: Vec<Mapped>,
 }
 
-impl Variant {
-    /// Pairs a model with a mutant, or with `None` for the real protocol.
-    pub fn new(mut entry: Entry, mutant: Option<AnyMutant>) -> Self {
+impl ActorSystem {
+    /// Pairs the model with a mutant, or with `None` for the real protocol.
+    pub fn variant(mut self, mutant: Option<AnyMutant>) -> Variant {
         // The send-before-save mutant is defined by the model's command order, so copy that order
-        // from the mutant's own catalogue entry.
+        // from the mutant's own model.
         if let (Steps::CrashPoints(_), Some(steps @ Steps::CrashPoints(_))) =
-            (entry.steps, mutant.as_ref().map(|mutant| mutant.entry().steps))
+            (self.steps, mutant.as_ref().map(|mutant| mutant.system().steps))
         {
-            entry.steps = steps;
+            self.steps = steps;
         }
-        Variant { entry, mutant }
+        Variant { system: self, mutant, released: Released::new() }
     }
+}
 
-    /// Returns the model.
-    pub fn entry(&self) -> &Entry {
-        &self.entry
+impl HasSystem for Variant {
+    fn system(&self) -> &ActorSystem {
+        &self.system
     }
+}
 
+impl Variant {
     /// Returns the mutant, or `None` for the real protocol.
     pub fn mutant(&self) -> Option<&AnyMutant> {
         self.mutant.as_ref()
@@ -75,8 +81,8 @@ impl Variant {
     /// Returns the names of the model and of the mutant.
     pub fn title(&self) -> String {
         match &self.mutant {
-            Some(mutant) => format!("{}, {}", self.entry.name, mutant.name()),
-            None => self.entry.name.to_string(),
+            Some(mutant) => format!("{}, {}", self.system.name, mutant.name()),
+            None => self.system.name.to_string(),
         }
     }
 
@@ -97,12 +103,12 @@ impl Variant {
     /// # Errors
     /// When the model has no such property, or no such run is found.
     pub fn search(&self, shows: Option<&str>, most: Option<Duration>) -> Result<Picture, String> {
-        let Variant { entry, mutant } = self;
-        let claims = entry.claims();
+        let Variant { system, mutant, .. } = self;
+        let claims = system.claims();
         let known = |shows: &str| {
             claims.iter().find(|claim| **claim == shows).copied().ok_or_else(|| {
-                let near = catalogue::nearest(shows, claims.iter().copied());
-                format!("`{}` has no property `{shows}`. Similar names are {near}", entry.name)
+                let near = models::nearest(shows, claims.iter().copied());
+                format!("`{}` has no property `{shows}`. Similar names are {near}", system.name)
             })
         };
         let until = shows.map(known).transpose()?;
@@ -114,11 +120,11 @@ impl Variant {
             None => {
                 let options =
                     Options { search: Search::Breadth, until, most, ..Options::default() };
-                let first = entry.run_lacking(self.lack(), &options);
+                let first = system.run(self.lack(), &options);
                 let harm = mutant.as_ref().filter(|_| until.is_none()).map(AnyMutant::violates);
                 match harm.and_then(|harm| self.until_harm(&first, harm, &options)) {
-                    Some(report) => (report, harm, entry.reductions()),
-                    None => (first, until, entry.reductions()),
+                    Some(report) => (report, harm, system.reductions()),
+                    None => (first, until, system.reductions()),
                 }
             }
         };
@@ -131,11 +137,11 @@ impl Variant {
         let best =
             found.max_by_key(|(it, trace)| (it.finding == Finding::Falls, trace.steps.len()));
         let (verdict, trace) = best.ok_or_else(|| match (report.exhaustive, mutant) {
-            (false, _) => format!("no such run of `{}` was found in time", entry.name),
+            (false, _) => format!("no such run of `{}` was found in time", system.name),
             (true, Some(mutant)) if shows.is_none() => {
-                format!("`{}` does not fail in the model `{}`", mutant.name(), entry.name)
+                format!("`{}` does not fail in the model `{}`", mutant.name(), system.name)
             }
-            (true, _) => format!("no run of `{}` shows that", entry.name),
+            (true, _) => format!("no run of `{}` shows that", system.name),
         })?;
         let path = self.shortened_in(pruning, &trace.path, verdict.property);
         let picture = self.drawn(pruning, &path, Some(verdict.property))?;
@@ -155,7 +161,7 @@ impl Variant {
             let run = Vec::from_iter(
                 steps[..earlier].iter().chain([&steps[place]]).chain(later).copied(),
             );
-            let followed = self.entry.follow_lacking(self.lack(), &run.join("\n"), Some(property));
+            let followed = self.system.follow(self.lack(), &run.join("\n"), Some(property));
             followed.fell?;
             self.drawn(Pruning::Steps, &followed.trace.path, Some(property)).ok()
         })
@@ -175,7 +181,7 @@ impl Variant {
         }
         let mutant = self.mutant.as_ref()?;
         let options = Options { progress, ..Options::default() };
-        let report = self.entry.run_lacking(self.lack(), &options);
+        let report = self.system.run(self.lack(), &options);
         let report = self.until_harm(&report, mutant.violates(), &options).unwrap_or(report);
         let falls = |verdict: &&Verdict| verdict.finding == Finding::Falls;
         let own = report.verdict(mutant.violates()).filter(falls);
@@ -183,7 +189,7 @@ impl Variant {
         let steps = |verdict: &Verdict| Some(verdict.trace.as_ref()?.steps.len());
         Some(Catch {
             mutant: mutant.name(),
-            model: self.entry.name,
+            model: self.system.name,
             property: violated.map_or(mutant.violates(), |verdict| verdict.property),
             caught: violated.is_some(),
             stuck: None,
@@ -204,12 +210,12 @@ impl Variant {
         const MAX_STATES: usize = 500_000;
         let is_open = first.verdict(property)?.finding == Finding::NotJudged;
         let has_symptom = first.properties.iter().any(|it| it.finding == Finding::Falls);
-        if !is_open || !has_symptom || self.entry.steps != Steps::Whole {
+        if !is_open || !has_symptom || self.system.steps != Steps::Whole {
             return None;
         }
         let (search, until) = (Search::Breadth, Some(property));
         let options = Options { search, until, threads: 1, ..options.clone() };
-        let model = self.entry.erased(self.lack(), self.entry.reductions());
+        let model = self.system.erased(self.lack(), self.system.reductions());
         let (name, configuration) = (first.name.clone(), first.configuration.clone());
         let found = breadth_first_within(model, &options, MAX_STATES);
         let report = Report { name, configuration, ..found };
@@ -218,32 +224,35 @@ impl Variant {
 
     /// Checks the liveness properties of the model.
     pub fn liveness(&self, options: &Options) -> liveness::Report {
-        self.entry.endings_lacking(self.lack(), options)
+        self.system.endings(self.lack(), options)
     }
 
     /// Converts a diagram's run to a path of single actor steps, as [`inspect`](Self::inspect) and
     /// [`serve`](Self::serve) expect. If the run exceeds the model's bounds (see
-    /// [`Entry::retrace`]), returns another counterexample to the same property within the bounds.
+    /// [`retrace`](Self::retrace)), returns another counterexample to the same property within the
+    /// bounds.
     ///
     /// # Errors
     /// When the diagram's steps cannot be replayed, and no other counterexample is found.
     pub fn single_steps(&self, picture: &Picture) -> Result<String, String> {
         let steps = picture.steps().collect::<Vec<_>>().join("\n");
-        let Followed { stuck, trace, .. } = self.entry.follow_lacking(self.lack(), &steps, None);
+        let Followed { stuck, trace, .. } = self.system.follow(self.lack(), &steps, None);
         let Some(stuck) = stuck else { return Ok(trace.path) };
         let Some(Ending::Falls(properties, _)) = &picture.ending else { return Err(stuck) };
         let property = properties.split("; ").next().unwrap_or_default();
         shortest_violation(self.stepper(), property).ok_or(stuck)
     }
 
-    /// Takes the model through the steps that a picture shows: see [`Entry::retrace`].
+    /// Replays the steps of a diagram. A search may slightly exceed the model's bounds (see
+    /// [`reduce`](mod@crate::checker::reduce), "Eager sending"), so if a step is impossible within
+    /// the bounds, the replay is repeated without bounds.
     pub fn retrace(&self, steps: &str, until: Option<&str>) -> Followed {
-        let followed = self.entry.follow_lacking(self.lack(), steps, until);
+        let followed = self.system.follow(self.lack(), steps, until);
         if followed.stuck.is_none() {
             return followed;
         }
         let question = Follow { schedule: steps, until, is_bounded: false };
-        self.entry.ask_of(self.lack(), Pruning::Steps, question)
+        self.system.ask_of(self.lack(), Pruning::Steps, question)
     }
 
     /// Returns the state at the end of a path of single steps, or `None` if there is no such path.
@@ -300,8 +309,8 @@ impl Variant {
     }
 
     fn overview(&self, state: &dyn Position, names: &[String]) -> Option<Overview> {
-        match &self.entry.subject {
-            Subject::Ring(setup) => of_ring(&downcast(state)?.1.system, setup.key, names),
+        match &self.system.config {
+            Config::Ring(config) => of_ring(&downcast(state)?.1.system, config.key, names),
             _ => of_chain(&downcast(state)?.1.system, names),
         }
     }
@@ -318,44 +327,44 @@ impl Variant {
 
     /// Returns the reductions needed to replay a printed path of action indices: `Pruning::Steps`
     /// if the mutant has a scripted counterexample, and otherwise the model's default reductions.
-    pub(super) fn reductions_of_path(&self) -> Pruning {
+    pub(crate) fn reductions_of_path(&self) -> Pruning {
         match self.control().and_then(AnyMutant::schedule) {
             Some(_) => Pruning::Steps,
-            None => self.entry.reductions(),
+            None => self.system.reductions(),
         }
     }
 
-    pub(super) fn stepper(&self) -> Arc<dyn Stepper> {
-        self.entry.erased(self.lack(), Pruning::Steps).stepper
+    fn stepper(&self) -> Arc<dyn Stepper> {
+        self.system.erased(self.lack(), Pruning::Steps).stepper
     }
 
     fn drawn(&self, pruning: Pruning, path: &str, shows: Option<&str>) -> Result<Picture, String> {
-        let Variant { entry, mutant } = self;
-        let drawn = entry.erased(self.lack(), pruning).stepper.drawn(path)?;
-        let mut about = vec![format!("{}: {}", entry.about, entry.configuration())];
+        let Variant { system, mutant, .. } = self;
+        let drawn = system.erased(self.lack(), pruning).stepper.drawn(path)?;
+        let mut about = vec![format!("{}: {}", system.about, system.configuration())];
         about.extend(mutant.iter().map(AnyMutant::caption));
         let ending = shows.map(Ending::of).or_else(|| drawn.ending.clone());
         Ok(Picture { title: self.title(), about, ending, ..drawn })
     }
 
     fn shortened_in(&self, pruning: Pruning, path: &str, property: &str) -> String {
-        let stepper = self.entry.erased(self.lack(), pruning).stepper;
+        let stepper = self.system.erased(self.lack(), pruning).stepper;
         until_violated(stepper, path, property).unwrap_or_else(|| path.to_string())
     }
 
     /// Returns the mutant, if this variant's model is the one designated to catch it.
     fn control(&self) -> Option<&AnyMutant> {
-        self.mutant.as_ref().filter(|mutant| mutant.entry().name == self.entry.name)
+        self.mutant.as_ref().filter(|mutant| mutant.system().name == self.system.name)
     }
 
-    fn lack(&self) -> Lack {
-        self.mutant.as_ref().map_or(None.into(), AnyMutant::lack)
+    fn lack(&self) -> Option<Rule> {
+        self.mutant.as_ref().and_then(AnyMutant::lack)
     }
 }
 
 impl From<AnyMutant> for Variant {
     /// Pairs a mutant with the model that catches it.
     fn from(mutant: AnyMutant) -> Self {
-        Variant { entry: mutant.entry().clone(), mutant: Some(mutant) }
+        mutant.system().clone().variant(Some(mutant))
     }
 }

@@ -2,14 +2,13 @@
 //! message before the actor's disk has synced.
 
 use super::Protocol;
-use crate::catalogue::{self, Effort, Lack, Steps, Subject};
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::state::Internable;
 use crate::checker::walk::{Walked, kind};
 use crate::claim::PERSIST_THEN_SEND;
 use crate::history::{History, Recorder};
-use crate::ring::traffic::Traffic;
+use crate::models::{self, Config, Effort, Steps, lack};
 use crate::simulate::dice::SeededRng;
 use crate::{chain, ring};
 use chainring_model::prune::Prune;
@@ -89,17 +88,13 @@ where
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_message_that_leaves_too_early_is_caught_by_a_default_model() {
-    let intact = Lack::from(None);
     let mut of_chain = waiting(|seed, kinds| {
-        let Subject::Chain(setup) = Protocol::Chain.subject(seed) else { panic!("a chain") };
-        chain::walk::walked(&setup, noting(intact.chain(&setup, Pruning::Off), kinds))
+        let Config::Chain(config) = Protocol::Chain.config(seed) else { panic!("a chain") };
+        chain::walk::walked(&config, noting(lack::chain(None, &config, Pruning::Off), kinds))
     });
     let mut of_ring = waiting(|seed, kinds| {
-        let Subject::Ring(setup) = Protocol::Ring.subject(seed) else { panic!("a ring") };
-        ring::walk::walked(
-            &setup,
-            noting(intact.ring(&setup, Traffic::Single, Pruning::Off), kinds),
-        )
+        let Config::Ring(config) = Protocol::Ring.config(seed) else { panic!("a ring") };
+        ring::walk::walked(&config, noting(lack::ring(None, &config, Pruning::Off), kinds))
     });
     assert!(of_chain.len() >= 20 && of_ring.len() >= 28, "{of_chain:?} {of_ring:?}");
     // These queries and hints promise nothing about their sender's disk. Most models never send
@@ -107,13 +102,13 @@ fn every_message_that_leaves_too_early_is_caught_by_a_default_model() {
     for kinds in [&mut of_chain, &mut of_ring] {
         kinds.retain(|(_, kind)| !["Ask", "Behind", "Unheard"].contains(&kind.as_str()));
     }
-    let models = catalogue::all().into_iter();
+    let models = models::systems().iter();
     for entry in models.filter(|it| it.effort == Effort::Default && it.steps == Steps::Whole) {
-        match &entry.subject {
-            Subject::Chain(setup) => catch(|| intact.chain(setup, Pruning::On), &mut of_chain),
-            Subject::Ring(setup) => {
-                catch(|| intact.ring(setup, entry.traffic(setup), Pruning::On), &mut of_ring)
+        match &entry.config {
+            Config::Chain(config) => {
+                catch(|| lack::chain(None, config, Pruning::On), &mut of_chain)
             }
+            Config::Ring(config) => catch(|| lack::ring(None, config, Pruning::On), &mut of_ring),
             _ => {}
         }
     }

@@ -4,9 +4,9 @@ use super::lines::Colours;
 use crate::cli::common::output::File;
 use crate::lab::long_search;
 use crate::lab::mutant::mechanism;
-use chainring_proofs::catalogue::{self, Effort, Entry};
 use chainring_proofs::certificate::{self, Certificate, Confirmed, Fault, Heading, Sample};
 use chainring_proofs::checker::run::{Report, grouped};
+use chainring_proofs::internal::catalogue::{self, ActorSystem, Effort, Model, Steps};
 use chainring_proofs::record;
 use chainring_proofs::threads::side_by_side;
 use clap::Args;
@@ -51,8 +51,8 @@ pub(super) struct Certificates {
 
 impl Certificates {
     /// Begins a file, for these models.
-    pub(super) fn create(path: &Path, entries: &[Entry]) -> Result<Self, String> {
-        entries.iter().try_for_each(certificate::is_possible)?;
+    pub(super) fn create(path: &Path, models: &[Model]) -> Result<Self, String> {
+        models.iter().filter_map(Model::actors).try_for_each(ActorSystem::check_is_certifiable)?;
         let file = File::create(path)?;
         let mut new = Certificates { path: path.to_path_buf(), file, bytes: 0, seconds: 0.0 };
         new.write(&certificate::opening())?;
@@ -60,9 +60,9 @@ impl Certificates {
     }
 
     /// Adds the certificate of a model that was checked, and counts its states once more.
-    pub(super) fn add(&mut self, entry: &Entry, report: &Report) -> Result<(), String> {
+    pub(super) fn add(&mut self, entry: &ActorSystem, report: &Report) -> Result<(), String> {
         let start = Instant::now();
-        let certificate = Certificate::of(entry)?;
+        let certificate = entry.certificate()?;
         let (walked, searched) = (certificate.heading.states, report.unique_states);
         if walked != searched {
             return Err(format!(
@@ -156,7 +156,8 @@ pub fn verify(args: &VerifyArgs) -> Result<ExitCode, String> {
 /// Returns the default models, with their recorded state counts. (Other models' counts may be from
 /// an earlier version.)
 fn checked_by_default() -> BTreeMap<&'static str, Option<usize>> {
-    let all = catalogue::all().into_iter().filter(|entry| entry.effort == Effort::Default);
+    let all = catalogue::systems().iter().filter(|it| it.effort == Effort::Default);
+    let all = all.filter(|it| it.steps != Steps::Fair);
     all.map(|entry| (entry.name, record::of(entry.name).map(|it| it.unique_states))).collect()
 }
 

@@ -6,16 +6,16 @@ use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::lab::table::count;
 use crate::lab::variant::say_how_to_open;
-use chainring_proofs::catalogue::Entry;
 use chainring_proofs::checker::liveness::Report;
 use chainring_proofs::checker::run::{Options, grouped};
-use chainring_proofs::runs::{AnyMutant, Variant};
+use chainring_proofs::internal::catalogue::ActorSystem;
+use chainring_proofs::runs::AnyMutant;
 use std::process::ExitCode;
 
 /// Checks these models, of the real protocol or of a mutant. Succeeds only if every liveness
 /// property holds in each.
 pub(super) fn check(
-    entries: &[Entry],
+    entries: &[ActorSystem],
     mutant: Option<&AnyMutant>,
     screen: Screen,
     verbose: bool,
@@ -24,7 +24,7 @@ pub(super) fn check(
     let width = entries.iter().map(|entry| entry.name.len()).max().unwrap_or(0);
     let mut reports = Vec::new();
     for (index, entry) in entries.iter().enumerate() {
-        let variant = Variant::new(entry.clone(), mutant.cloned());
+        let variant = entry.clone().variant(mutant.cloned());
         let place = Numbered { number: index + 1, of: entries.len() };
         let progress = Some(screen.watch(place, entry.name, None));
         let report = variant.liveness(&Options { progress, ..Options::default() });

@@ -3,17 +3,13 @@
 use crate::cli::common::output::print_json;
 use crate::lab::group::{Group, group};
 use crate::lab::table::Table;
-use chainring_proofs::catalogue::{Effort, Entry};
 use chainring_proofs::checker::run::grouped;
-use chainring_proofs::components::System;
+use chainring_proofs::internal::catalogue::{ActorSystem, Effort, Model};
 use chainring_proofs::record;
 use std::collections::BTreeMap;
 
 /// Maximum length of a line.
 const COLUMNS: usize = 80;
-
-/// The title of the components' group.
-const COMPONENTS: &str = "Components of a node";
 
 /// The features that the summary counts the models of.
 const COUNTED: [&str; 2] = ["batches", "changeable coordinators"];
@@ -25,57 +21,34 @@ fully, and nothing is claimed about them. A name or prefix shortens this list, a
 configurations. Add `spec` or --liveness for further models.";
 
 /// Prints the models as JSON.
-pub fn json(entries: &[Entry], components: &[System]) {
-    let entries = entries.iter().map(|entry| {
-        let known = record::of(entry.name);
+pub fn json(models: &[Model]) {
+    let object = |model: &Model| {
+        let known = record::of(model.name());
         serde_json::json!({
-            "name": entry.name,
-            "about": entry.about,
-            "group": group(entry).1,
-            "configuration": entry.configuration(),
-            "effort": effort(entry),
-            "switched_off": entry.switched_off(),
+            "name": model.name(),
+            "about": model.about(),
+            "group": group(model).1,
+            "configuration": model.configuration(),
+            "effort": effort(model),
+            "switched_off": model.actors().and_then(ActorSystem::switched_off),
             "unique_states": known.map(|known| known.unique_states),
             "seconds": known.map(|known| known.seconds),
         })
-    });
-    let components = components.iter().map(|system| {
-        serde_json::json!({
-            "name": system.name,
-            "about": system.configuration,
-            "group": COMPONENTS,
-            "configuration": system.configuration,
-            "effort": "default",
-            "switched_off": null,
-            "unique_states": system.states,
-            "seconds": null,
-        })
-    });
-    print_json(&entries.chain(components).collect::<Vec<_>>());
+    };
+    print_json(&Vec::from_iter(models.iter().map(object)));
 }
 
 /// Prints the models, and then a summary, which is what stays on the screen.
-pub fn text(entries: &[Entry], components: &[System], verbose: bool) {
-    let mut groups = BTreeMap::<Group, Vec<&Entry>>::new();
-    for entry in entries {
-        groups.entry(group(entry)).or_default().push(entry);
+pub fn text(models: &[Model], verbose: bool) {
+    let mut groups = BTreeMap::<Group, Vec<&Model>>::new();
+    for model in models {
+        groups.entry(group(model)).or_default().push(model);
     }
-    let heading =
-        |title| say!("{title:50} {:>11} {:>8}  run\n{}", "states", "seconds", "-".repeat(COLUMNS));
     let mut rows = Vec::new();
-    for ((_, title), entries) in &groups {
-        heading(*title);
-        entries.iter().for_each(|entry| print(entry, verbose));
-        rows.push(summary(title, entries));
-        say!();
-    }
-    if !components.is_empty() {
-        heading(COMPONENTS);
-        for System { name, states, configuration, .. } in components {
-            say!("{name:50} {:>11} {:>8}  default", grouped(*states), "-");
-            say!("{}", wrapped(configuration, "    "));
-        }
-        rows.push([COMPONENTS, &components.len().to_string(), "-", "-"].map(String::from).into());
+    for ((_, title), models) in &groups {
+        say!("{title:50} {:>11} {:>8}  run\n{}", "states", "seconds", "-".repeat(COLUMNS));
+        models.iter().for_each(|model| print(model, verbose));
+        rows.push(summary(title, models));
         say!();
     }
     if rows.len() > 1 {
@@ -85,19 +58,20 @@ pub fn text(entries: &[Entry], components: &[System], verbose: bool) {
     say!("{}", wrapped(LEGEND, ""));
 }
 
-fn print(entry: &Entry, verbose: bool) {
-    let known = record::of(entry.name);
+fn print(model: &Model, verbose: bool) {
+    let known = record::of(model.name());
     let states = known.map_or("-".to_string(), |known| grouped(known.unique_states));
     let seconds = known.map_or("-".to_string(), |known| format!("{:.1}", known.seconds));
-    say!("{:50} {states:>11} {seconds:>8}  {}", entry.name, effort(entry));
-    say!("{}", wrapped(&format!("{}{}", entry.about, features(entry)), "    "));
-    if verbose {
-        say!("{}", wrapped(&entry.configuration(), "      "));
+    say!("{:50} {states:>11} {seconds:>8}  {}", model.name(), effort(model));
+    let features = model.actors().map(features).unwrap_or_default();
+    say!("{}", wrapped(&format!("{}{features}", model.about()), "    "));
+    if let Some(system) = model.actors().filter(|_| verbose) {
+        say!("{}", wrapped(&system.configuration(), "      "));
     }
 }
 
 /// Says which features of a node a model lacks, to follow its description.
-pub fn features(entry: &Entry) -> String {
+pub fn features(entry: &ActorSystem) -> String {
     match entry.switched_off() {
         Some(off) if off.is_empty() => " [nothing off]".to_string(),
         Some(off) => format!(" [off: {}]", off.join(", ")),
@@ -106,18 +80,18 @@ pub fn features(entry: &Entry) -> String {
 }
 
 /// Counts a group's models, and those that have each feature of [`COUNTED`].
-fn summary(title: &str, entries: &[&Entry]) -> Vec<String> {
-    let lacks: Vec<_> = entries.iter().filter_map(|entry| entry.switched_off()).collect();
+fn summary(title: &str, models: &[&Model]) -> Vec<String> {
+    let lacks: Vec<_> = models.iter().filter_map(|model| model.actors()?.switched_off()).collect();
     let with = |feature: &str| {
         // A model without coordinators has no changeable ones.
         let has = |off: &&Vec<&str>| !off.iter().any(|name| feature.ends_with(name));
         if lacks.is_empty() { "-".into() } else { lacks.iter().filter(has).count().to_string() }
     };
-    [title.to_string(), entries.len().to_string()].into_iter().chain(COUNTED.map(with)).collect()
+    [title.to_string(), models.len().to_string()].into_iter().chain(COUNTED.map(with)).collect()
 }
 
-fn effort(entry: &Entry) -> &'static str {
-    match entry.effort {
+fn effort(model: &Model) -> &'static str {
+    match model.effort() {
         Effort::Default => "default",
         Effort::Deep => "deep",
         Effort::Partial => "in part",

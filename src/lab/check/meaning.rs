@@ -1,9 +1,9 @@
 //! Says in plain words what a successful check has shown.
 
 use super::list::wrapped;
-use chainring_proofs::catalogue::{Entry, Subject};
 use chainring_proofs::checker::run::{Expectation, Report};
 use chainring_proofs::claim::{self, Claim};
+use chainring_proofs::internal::catalogue::{ActorSystem, Config, Model};
 
 const SERIALIZABLE: &str = "strictly serializable";
 
@@ -36,9 +36,12 @@ pub fn summary(reports: &[Report]) -> String {
 }
 
 /// Says that "no write is lost" has an exception, if one of these models re-bootstraps its chain.
-pub fn exception(entries: &[Entry]) -> Option<String> {
-    let is_lossy = |entry: &&Entry| matches!(&entry.subject, Subject::Chain(setup) if setup.anew);
-    let names = Vec::from_iter(entries.iter().filter(is_lossy).map(|entry| entry.name));
+pub fn exception(models: &[Model]) -> Option<String> {
+    let is_lossy =
+        |entry: &&ActorSystem| matches!(&entry.config, Config::Chain(config) if config.anew);
+    let names = Vec::from_iter(
+        models.iter().filter_map(Model::actors).filter(is_lossy).map(|entry| entry.name),
+    );
     let sentence = "The writes that an operator gives up by a re-bootstrap do not count, in";
     (!names.is_empty()).then(|| wrapped(&format!("{sentence} {}.", names.join(", ")), ""))
 }

@@ -7,71 +7,42 @@ use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::cli::me;
 use crate::lab::table::count;
-use crate::lab::variant::{say_how_to_open, say_how_to_open_run};
+use crate::lab::variant::{is_spelled, say_how_to_open, say_how_to_open_run};
 use crate::lab::{story, waiting};
-use chainring_proofs::catalogue::{Entry, Steps};
-use chainring_proofs::checker::run::{Trace, Watcher, grouped};
+use chainring_proofs::checker::run::{Trace, grouped};
 use chainring_proofs::claim::{self, Claim};
-use chainring_proofs::components::System;
+use chainring_proofs::internal::catalogue::HasSystem;
+use chainring_proofs::internal::catalogue::{self, ActorSystem, Model, Mutant, Steps};
 use chainring_proofs::mutants::Catch;
 use chainring_proofs::picture::AGAIN;
 use chainring_proofs::runs::{AnyMutant, Variant};
 use std::process::ExitCode;
 
-const NONE: &str = "no mutant fails in these models: name no model to get all mutants";
-
-/// The protocols' mutants that these models catch; without models, all.
-pub fn of(entries: Option<&[Entry]>) -> Result<Vec<AnyMutant>, String> {
-    let mut all = AnyMutant::all();
-    if let Some(entries) = entries {
-        all.retain(|mutant| entries.iter().any(|entry| entry.name == mutant.entry().name));
+/// Returns the mutants that these models catch; without models, all.
+pub fn caught_by(models: Option<&[Model]>) -> Result<Vec<Mutant>, String> {
+    let mutants = models.map_or_else(|| catalogue::mutants(&catalogue::all()), catalogue::mutants);
+    if mutants.is_empty() {
+        return Err("no mutant fails in these models: name no model to get all mutants".into());
     }
-    Some(all).filter(|all| !all.is_empty()).ok_or_else(|| NONE.into())
+    Ok(mutants)
 }
 
-/// A mutant of a protocol or of a component.
-pub struct Listed<'a> {
-    name: &'static str,
-    property: &'static str,
-    model: &'static str,
-    rule: String,
-    hunt: Box<dyn Fn(Watcher) -> Catch + 'a>,
-}
-
-/// The mutants that these models and components catch.
-pub fn listed<'a>(
-    entries: Option<&[Entry]>,
-    components: &'a [System],
-) -> Result<Vec<Listed<'a>>, String> {
-    let of_protocols = of(entries).unwrap_or_default().into_iter().map(|mutant| Listed {
-        name: mutant.name(),
-        property: mutant.violates(),
-        model: mutant.entry().name,
-        rule: mutant.rule().to_string(),
-        hunt: Box::new(move |progress| mutant.hunt(Some(progress))),
-    });
-    let of_components = components.iter().flat_map(|system| {
-        system.mutants.iter().map(move |mutant| Listed {
-            name: mutant.name,
-            property: mutant.property,
-            model: system.name,
-            rule: claim::sentence(mutant.property).unwrap_or_default().to_string(),
-            hunt: Box::new(move |_| system.hunt(mutant)),
-        })
-    });
-    let all = Vec::from_iter(of_protocols.chain(of_components));
-    Some(all).filter(|all| !all.is_empty()).ok_or_else(|| NONE.into())
+/// Returns a component's mutant, if one is spelled so.
+pub fn of_component(typed: &str) -> Option<Mutant> {
+    let mut models = catalogue::all();
+    models.retain(|model| model.actors().is_none());
+    catalogue::mutants(&models).into_iter().find(|mutant| is_spelled(mutant.name(), typed))
 }
 
 /// Lists mutants without running them.
-pub fn list(mutants: &[Listed], json: bool) {
+pub fn list(mutants: &[Mutant], json: bool) {
     if json {
-        let object = |mutant: &Listed| {
+        let object = |mutant: &Mutant| {
             serde_json::json!({
-                "mutant": mutant.name,
-                "model": mutant.model,
-                "property": mutant.property,
-                "rule": mutant.rule,
+                "mutant": mutant.name(),
+                "model": mutant.model(),
+                "property": mutant.property(),
+                "rule": mutant.rule(),
             })
         };
         return print_json(&mutants.iter().map(object).collect::<Vec<_>>());
@@ -79,13 +50,13 @@ pub fn list(mutants: &[Listed], json: bool) {
     let columns = Columns::of(mutants);
     say!("{} rule that it breaks", columns.row(Columns::HEADS));
     for mutant in mutants {
-        say!("{} {}", columns.row(Columns::cells(mutant)), mutant.rule);
+        say!("{} {}", columns.row(Columns::cells(mutant)), mutant.rule());
     }
     say!("\n{}. To run one: {} check --mutant NAME", count(mutants.len(), "mutant"), me());
 }
 
 /// Runs each mutant in its model and prints a line for it. Succeeds only if all are caught.
-pub fn check_all(mutants: &[Listed], screen: Screen, json: bool) -> ExitCode {
+pub fn check_all(mutants: &[Mutant], screen: Screen, json: bool) -> ExitCode {
     let columns = Columns::of(mutants);
     if !json {
         say!("{} {:>6} {:>11}", columns.row(Columns::HEADS), "length", "states");
@@ -93,7 +64,7 @@ pub fn check_all(mutants: &[Listed], screen: Screen, json: bool) -> ExitCode {
     let mut catches = Vec::new();
     for (index, mutant) in mutants.iter().enumerate() {
         let place = Numbered { number: index + 1, of: mutants.len() };
-        let catch = (mutant.hunt)(screen.watch(place, mutant.name, None));
+        let catch = mutant.hunt(Some(screen.watch(place, mutant.name(), None)));
         screen.clear();
         if !json {
             let Catch { mutant, model, property, length, states, .. } = catch;
@@ -115,17 +86,17 @@ pub fn check_all(mutants: &[Listed], screen: Screen, json: bool) -> ExitCode {
 /// only if each of the models catches it.
 pub fn check_one(
     mutant: &AnyMutant,
-    entries: Option<&[Entry]>,
+    entries: Option<&[ActorSystem]>,
     screen: Screen,
     &CheckArgs { json, verbose, .. }: &CheckArgs,
 ) -> ExitCode {
-    let entries = entries.unwrap_or(std::slice::from_ref(mutant.entry()));
+    let entries = entries.unwrap_or(std::slice::from_ref(mutant.system()));
     if !json {
         say!("{}", mutant.caption());
     }
     let mut catches = Vec::new();
     for (index, entry) in entries.iter().enumerate() {
-        let variant = Variant::new(entry.clone(), Some(mutant.clone()));
+        let variant = entry.clone().variant(Some(mutant.clone()));
         let place = Numbered { number: index + 1, of: entries.len() };
         let catch = variant.hunt(Some(screen.watch(place, entry.name, None)));
         screen.clear();
@@ -136,13 +107,12 @@ pub fn check_one(
 }
 
 /// Runs a component's mutant, and prints its counterexample. Succeeds only if it is caught.
-pub fn check_component(name: &str, system: &System, json: bool) -> ExitCode {
-    let named = system.mutants.iter().filter(|mutant| mutant.name == name);
-    let catches = Vec::from_iter(named.map(|it| waiting::during(system.name, || system.hunt(it))));
-    for catch in catches.iter().filter(|_| !json) {
-        say_verdict(catch).inspect(|it| say_component_run(catch.model, Some(catch.mutant), it));
+pub fn check_component(mutant: &Mutant, json: bool) -> ExitCode {
+    let catch = waiting::during(mutant.model(), || mutant.hunt(None));
+    if !json && let Some(trace) = say_verdict(&catch) {
+        say_component_run(catch.model, Some(catch.mutant), trace);
     }
-    finish(&catches, json)
+    finish(&[catch], json)
 }
 
 /// Prints a run of a component's model, and the commands that show it.
@@ -172,7 +142,7 @@ fn print(variant: &Variant, catch @ Catch { property, .. }: &Catch, verbose: boo
     let path = story::say_counterexample(variant, &trace.path, property, verbose);
     if *property == Claim::CanFinish.name() {
         say!("  From here no run finishes.");
-    } else if variant.entry().steps == Steps::Fair && !path.contains(AGAIN) {
+    } else if variant.system().steps == Steps::Fair && !path.contains(AGAIN) {
         say!("  From here nothing happens any more.");
     }
     say_how_to_open(variant, &path);
@@ -203,11 +173,11 @@ struct Columns([usize; 3]);
 impl Columns {
     const HEADS: [&str; 3] = ["mutant", "violated property", "model"];
 
-    fn cells(mutant: &Listed) -> [&'static str; 3] {
-        [mutant.name, mutant.property, mutant.model]
+    fn cells(mutant: &Mutant) -> [&'static str; 3] {
+        [mutant.name(), mutant.property(), mutant.model()]
     }
 
-    fn of(mutants: &[Listed]) -> Self {
+    fn of(mutants: &[Mutant]) -> Self {
         let rows = || mutants.iter().map(Self::cells).chain([Self::HEADS]);
         Columns([0, 1, 2].map(|column| rows().map(|row| row[column].len()).max().unwrap_or(0)))
     }

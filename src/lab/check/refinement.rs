@@ -3,8 +3,8 @@
 use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::lab::table::count;
+use chainring_proofs::internal::catalogue::{HasSystem, Mutant};
 use chainring_proofs::refinement::{self, Tally};
-use chainring_proofs::runs::AnyMutant;
 use chainring_proofs::runs::refinement::{hunt, unspecified};
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -19,11 +19,15 @@ pub fn say_total() {
 
 /// Runs each mutant whose rule is in a specification, and lists the others. Succeeds only if all
 /// of the former fail the refinement check.
-pub fn check(mutants: &[AnyMutant], verbose: bool, json: bool) -> ExitCode {
+pub fn check(mutants: Vec<Mutant>, verbose: bool, json: bool) -> ExitCode {
+    let mutants = Vec::from_iter(mutants.into_iter().filter_map(|mutant| match mutant {
+        Mutant::Actors(mutant) => Some(mutant),
+        Mutant::Component(..) => None,
+    }));
     let (mut objects, mut others) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
     let (mut specified, mut caught) = (0, 0);
-    for mutant in mutants {
-        let (name, model, reason) = (mutant.name(), mutant.entry().name, unspecified(mutant));
+    for mutant in &mutants {
+        let (name, model, reason) = (mutant.name(), mutant.system().name, unspecified(mutant));
         let failure = reason.map_or_else(|| hunt(mutant), |_| None);
         specified += usize::from(reason.is_none());
         caught += usize::from(failure.is_some());

@@ -8,26 +8,21 @@ use crate::cli::common::claims::{Claims, Evidence};
 use crate::cli::common::output::print_json;
 use crate::lab::table::count;
 use crate::lab::{story, variant, waiting};
-use chainring_proofs::catalogue::{Effort, Entry, custom};
 use chainring_proofs::checker::run::{Finding, Options, Report, grouped};
-use chainring_proofs::components::System;
+use chainring_proofs::internal::catalogue::{ActorSystem, Effort, Model, custom};
 use chainring_proofs::record;
-use chainring_proofs::runs::Variant;
 use std::process::ExitCode;
 
 /// Says what a check is about to search.
-pub fn introduction(entries: &[Entry], components: &[System]) -> String {
-    let is_partial = entries.iter().any(|entry| entry.effort == Effort::Partial);
+pub fn introduction(models: &[Model]) -> String {
+    let is_partial = models.iter().any(|model| model.effort() == Effort::Partial);
     let states = if is_partial { "some states" } else { "every state" };
-    match (entries, components) {
-        ([Entry { name, about, .. }], []) => format!("Searching {states} of {name} ({about})."),
-        ([], [System { name, configuration, .. }]) => {
-            format!("Searching every state of {name} ({configuration}).")
-        }
+    match models {
+        [model] => format!("Searching {states} of {} ({}).", model.name(), model.about()),
         _ => format!(
             "Searching {states} of {}. Each is a small system that runs Chainring's own code, and \
              `--list -v` describes them.",
-            count(entries.len() + components.len(), "model")
+            count(models.len(), "model")
         ),
     }
 }
@@ -35,30 +30,31 @@ pub fn introduction(entries: &[Entry], components: &[System]) -> String {
 /// Explores these models, one after the other.
 pub fn check_models(
     args: &CheckArgs,
-    entries: &[Entry],
-    components: &[System],
+    models: &[Model],
     screen: Screen,
 ) -> Result<ExitCode, String> {
-    let certificates = args.certificate.as_deref().map(|file| Certificates::create(file, entries));
+    let certificates = args.certificate.as_deref().map(|file| Certificates::create(file, models));
     let mut certificates = certificates.transpose()?;
-    let names = entries.iter().map(|it| it.name).chain(components.iter().map(|it| it.name));
-    let (width, of) = (names.clone().map(str::len).max().unwrap_or(0), names.clone().count());
+    let names = Vec::from_iter(models.iter().map(Model::name));
+    let width = names.iter().map(|name| name.len()).max().unwrap_or(0);
+    let of = models.len();
     let mut reports = Vec::new();
-    for (index, name) in names.enumerate() {
+    for (index, model) in models.iter().enumerate() {
+        let name = model.name();
         if reports.last().is_some_and(|last| lines::is_partial(last) || screen.stops(0)) {
             break;
         }
         let place = Numbered { number: index + 1, of };
         let progress = Some(screen.watch(place, name, record::of(name)));
         let options = Options { progress, ..Options::default() };
-        let entry = entries.get(index);
+        let entry = model.actors();
         let report = match (entry, args.engine) {
             (None, _) => {
                 screen.clear();
-                Ok(waiting::during(name, || components[index - entries.len()].search()))
+                Ok(waiting::during(name, || model.run(&options)))
             }
             (Some(entry), Some(Engine::Stateright)) => entry.run_in_stateright(&options),
-            (Some(entry), Some(Engine::Chainring) | None) => Ok(entry.run(None, &options)),
+            (Some(_), Some(Engine::Chainring) | None) => Ok(model.run(&options)),
         };
         screen.clear();
         let report = report?;
@@ -81,21 +77,20 @@ pub fn check_models(
         print_json(&reports);
     } else {
         // Each component has properties of its own, which would need a column each.
-        if let of_actors @ [_, _, ..] = &reports[..entries.len().min(reports.len())] {
+        let systems = models.iter().filter_map(Model::actors).count();
+        if let of_actors @ [_, _, ..] = &reports[..systems.min(reports.len())] {
             say!("\n{}", lines::matrix(of_actors));
         }
         if args.verbose {
             refinement::say_total();
         }
         if is_whole || failed > 0 {
-            summarize(&reports, entries, failed);
+            summarize(&reports, models, failed);
         } else {
             summarize_partial(&reports, of);
         }
         written.iter().for_each(|written| say!("{written}"));
     }
-    let names = entries.iter().map(|it| it.name).chain(components.iter().map(|it| it.name));
-    let names = Vec::from_iter(names);
     let mut claims = Claims::declare(&names);
     for (name, report) in names.iter().zip(&reports) {
         let states = if lines::is_partial(report) { 0 } else { report.unique_states };
@@ -122,7 +117,13 @@ fn summarize_partial(reports: &[Report], models: usize) {
 }
 
 /// Prints a model's result. A component has no `entry`.
-fn print(entry: Option<&Entry>, report: &Report, verbose: bool, width: usize, colours: Colours) {
+fn print(
+    entry: Option<&ActorSystem>,
+    report: &Report,
+    verbose: bool,
+    width: usize,
+    colours: Colours,
+) {
     say!("{}", lines::line(report, width, colours));
     if !verbose && !has_failed(report) {
         return;
@@ -142,7 +143,7 @@ fn print(entry: Option<&Entry>, report: &Report, verbose: bool, width: usize, co
     say!();
 }
 
-fn summarize(reports: &[Report], entries: &[Entry], failed: usize) {
+fn summarize(reports: &[Report], models: &[Model], failed: usize) {
     if failed > 0 {
         let names = reports.iter().filter(|report| has_failed(report));
         let names: Vec<_> = names.map(|report| report.name.as_str()).collect();
@@ -151,13 +152,13 @@ fn summarize(reports: &[Report], entries: &[Entry], failed: usize) {
     }
     let states: usize = reports.iter().map(|report| report.unique_states).sum();
     let seconds: f64 = reports.iter().map(|report| report.seconds).sum();
-    let models = match reports.len() {
+    let hold = match reports.len() {
         1 => "1 model holds".to_string(),
         several => format!("{several} models hold"),
     };
-    say!("{models}, exhaustively: {} unique states in {seconds:.1} s", grouped(states));
+    say!("{hold}, exhaustively: {} unique states in {seconds:.1} s", grouped(states));
     say!("{}", meaning::summary(reports));
-    meaning::exception(entries).inspect(|exception| say!("{exception}"));
+    meaning::exception(models).inspect(|exception| say!("{exception}"));
     // Estimate the chance of a fingerprint collision by the birthday bound, for each model.
     let pairs = reports.iter().map(|report| (report.unique_states as f64).powi(2) / 2.0);
     let missed = pairs.sum::<f64>() / 2_f64.powi(64);
@@ -168,13 +169,13 @@ fn summarize(reports: &[Report], entries: &[Entry], failed: usize) {
 }
 
 /// The counterexample of a property, in the steps of actors.
-fn print_trace(entry: Option<&Entry>, report: &Report, property: &str, verbose: bool) {
+fn print_trace(entry: Option<&ActorSystem>, report: &Report, property: &str, verbose: bool) {
     let Some(trace) = report.verdict(property).and_then(|verdict| verdict.trace.as_ref()) else {
         return;
     };
     say!("\n  `{property}` is violated after these steps:");
     let Some(entry) = entry else { return mutants::say_component_run(&report.name, None, trace) };
-    let variant = Variant::new(entry.clone(), None);
+    let variant = entry.clone().variant(None);
     let path = story::say_counterexample(&variant, &trace.path, property, verbose);
     variant::say_how_to_open(&variant, &path);
 }

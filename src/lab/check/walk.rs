@@ -8,9 +8,9 @@ use crate::lab::long_search;
 use crate::lab::variant::{self, say_how_to_open};
 use crate::lab::waiting::is_due;
 use chainring::status::me;
-use chainring_proofs::catalogue::{self, custom};
 use chainring_proofs::checker::run::grouped;
-use chainring_proofs::runs::{AnyMutant, Variant};
+use chainring_proofs::internal::catalogue::{self, custom};
+use chainring_proofs::runs::AnyMutant;
 use chainring_proofs::walk::{Failure, Protocol, Report, Walk};
 use clap::Args;
 use std::io::IsTerminal;
@@ -145,6 +145,6 @@ fn print_failure(system: &str, failure: &Failure, mutant: Option<&AnyMutant>) {
     let flag = mutant.map_or(String::new(), |it| format!(" --mutant \"{}\"", it.name()));
     say!("\n  again: {} check {system} --walk --seed {seed} --runs 1{flag}", me());
     if !has_groups {
-        say_how_to_open(&Variant::new(entry, mutant.cloned()), &trace.path);
+        say_how_to_open(&entry.variant(mutant.cloned()), &trace.path);
     }
 }

@@ -1,7 +1,8 @@
 //! The explorer's URLs and response types.
 
 use crate::lab::plain::Plain;
-use chainring_proofs::catalogue::{self, Entry, Subject};
+use chainring_proofs::internal::catalogue::HasSystem;
+use chainring_proofs::internal::catalogue::{self, ActorSystem, Config};
 use chainring_proofs::runs::{AnyMutant, Variant};
 
 /// What the addresses of stateright's Explorer begin with, after the first slash.
@@ -14,8 +15,8 @@ pub const INDEX: &str = "/index";
 const WHOLE: &str = "whole";
 
 /// Returns a link to the guided run that is closest to a model.
-pub fn tour_link(entry: &Entry) -> String {
-    let is_ring = matches!(entry.subject, Subject::Ring(_) | Subject::Membership(_));
+pub fn tour_link(entry: &ActorSystem) -> String {
+    let is_ring = matches!(entry.config, Config::Ring(_) | Config::Membership(_));
     let protocol = if is_ring { "ring" } else { "chain" };
     format!("<a href=\"/tour/{protocol}\">A guided run of the {protocol}</a>")
 }
@@ -44,7 +45,7 @@ impl Model {
     /// Returns the names of the model and of the mutant.
     pub fn names(&self) -> (&str, Option<&str>) {
         match self {
-            Model::Actors(it) => (it.entry().name, it.mutant().map(AnyMutant::name)),
+            Model::Actors(it) => (it.system().name, it.mutant().map(AnyMutant::name)),
             Model::Plain(it) => (&it.name, it.mutant.map(|(name, _)| name)),
         }
     }
@@ -108,12 +109,12 @@ pub fn variant(model: &str, mutant: Option<&str>) -> Result<Variant, String> {
         name.and_then(AnyMutant::named).ok_or_else(|| format!("There is no mutant `{mutant}`."))
     };
     let mutant = mutant.filter(|mutant| !["", WHOLE].contains(mutant)).map(named);
-    Ok(Variant::new(entry, mutant.transpose()?))
+    Ok(entry.variant(mutant.transpose()?))
 }
 
 /// The address of Chainring's page of the state where a path ends.
 pub fn page(variant: &Variant, path: &str) -> String {
-    format!("/{}/{path}", segments((variant.entry().name, variant.mutant().map(AnyMutant::name))))
+    format!("/{}/{path}", segments((variant.system().name, variant.mutant().map(AnyMutant::name))))
 }
 
 fn segments((model, mutant): (&str, Option<&str>)) -> String {
@@ -133,7 +134,7 @@ mod tests {
         };
         let plain = Plain::all().into_iter().filter_map(|it| Some(it.mutant?.0));
         assert!(are_different(AnyMutant::names().chain(plain).collect()));
-        for entry in catalogue::all() {
+        for entry in catalogue::systems() {
             assert!(are_different(entry.claims()), "{}", entry.name);
         }
     }

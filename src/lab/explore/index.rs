@@ -2,10 +2,11 @@
 
 use super::address::{Model, slug};
 use super::state::STYLE;
-use crate::lab::group::{Group, group};
+use crate::lab::group::{COMPONENTS, Group, group_of_system};
 use crate::lab::page::{Page, escaped};
 use crate::lab::plain::Plain;
-use chainring_proofs::catalogue::{self, Effort};
+use chainring_proofs::internal::catalogue::HasSystem;
+use chainring_proofs::internal::catalogue::{self, Effort};
 use chainring_proofs::runs::{AnyMutant, Variant};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -35,14 +36,13 @@ const MUTANTS: &str = "\
 <p>A mutant is the protocol with one deliberate bug, which a model must catch. Its link opens the \
 counterexample; finding that can take some seconds.</p>";
 
-/// The groups of the models that are no systems of actors. They come last.
-const COMPONENTS: Group = (usize::MAX, "Other components of a node");
+/// The group of the specifications, which comes last.
 const SPECIFICATIONS: Group = (usize::MAX, "Specifications");
 
 /// The index.
 pub fn page() -> String {
     let mut page = Page::wide("The models of Chainring");
-    let models = catalogue::all().into_iter().chain(catalogue::endings()).map(|entry| {
+    let models = catalogue::systems().iter().map(|entry| {
         let mark = match entry.effort {
             Effort::Default => "",
             Effort::Deep => " <mark class=\"deep\">deep</mark>",
@@ -50,14 +50,14 @@ pub fn page() -> String {
         };
         let about = escaped(entry.about) + mark;
         let name = entry.name;
-        (group(&entry), row(&Variant::new(entry, None).into(), name, &about))
+        (group_of_system(entry), row(&entry.clone().variant(None).into(), name, &about))
     });
     let mutants = AnyMutant::all().into_iter().map(|mutant| {
-        let (name, model, property) = (mutant.name(), mutant.entry().name, mutant.violates());
+        let (name, model, property) = (mutant.name(), mutant.system().name, mutant.violates());
         let rule = escaped(&mutant.rule());
         let about =
             format!("Lacks this rule: {rule} <small>Violates “{property}” in {model}.</small>");
-        (group(mutant.entry()), row(&Variant::from(mutant).into(), name, &about))
+        (group_of_system(mutant.system()), row(&Variant::from(mutant).into(), name, &about))
     });
     let (mut models, mut mutants) = (Vec::from_iter(models), Vec::from_iter(mutants));
     for plain in Plain::all() {

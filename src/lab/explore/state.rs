@@ -5,9 +5,10 @@ use super::address::{self, INDEX, Model, slug};
 use super::{choices, taken};
 use crate::lab::overview;
 use crate::lab::page::{LEGEND, Page, escaped};
-use chainring_proofs::catalogue::{Effort, Steps};
 use chainring_proofs::checker::explore::{ActorView, Field, Mapped, Next, Sight};
 use chainring_proofs::claim;
+use chainring_proofs::internal::catalogue::HasSystem;
+use chainring_proofs::internal::catalogue::{Effort, Steps};
 use chainring_proofs::picture::Picture;
 use chainring_proofs::runs::{Inspection, Variant};
 use std::fmt::Write as _;
@@ -42,7 +43,7 @@ pub fn find(model: &Model, property: &str) -> Result<String, String> {
     };
     match model {
         Model::Actors(it) => {
-            it.single_steps(&it.search(claim(it.entry().claims())?, Some(LONGEST_SEARCH))?)
+            it.single_steps(&it.search(claim(it.system().claims())?, Some(LONGEST_SEARCH))?)
         }
         Model::Plain(it) => it.search(claim(it.model().properties())?),
     }
@@ -50,10 +51,10 @@ pub fn find(model: &Model, property: &str) -> Result<String, String> {
 
 /// What a reader has to know about a model before trusting what its pages show.
 pub fn notes(variant: &Variant) -> Vec<String> {
-    let (entry, mut notes) = (variant.entry(), Vec::new());
+    let (entry, mut notes) = (variant.system(), Vec::new());
     if let Some(mutant) = variant.mutant() {
         notes.push(mutant.caption());
-        if mutant.entry().name == entry.name {
+        if mutant.system().name == entry.name {
             notes.push(format!("That violates the property “{}”.", mutant.violates()));
         }
     }
@@ -72,7 +73,7 @@ pub fn notes(variant: &Variant) -> Vec<String> {
 
 /// The page of the state where a path ends.
 pub fn page(variant: &Variant, path: &str) -> Result<String, String> {
-    let entry = variant.entry();
+    let entry = variant.system();
     let state = variant.inspect(path);
     let state = state.ok_or_else(|| format!("`{}` has no run `{path}`.", entry.name))?;
     let mut page = Page::wide(&variant.title());

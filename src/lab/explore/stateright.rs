@@ -13,6 +13,7 @@ use crate::lab::overview;
 use crate::lab::page::escaped;
 use crate::lab::plain::Plain;
 use chainring_proofs::checker::run::grouped;
+use chainring_proofs::internal::catalogue::HasSystem;
 use std::fmt::Write as _;
 use tiny_http::Method;
 
@@ -68,9 +69,9 @@ fn banner(model: &Model, max_states: usize) -> String {
             let _ = write!(
                 html,
                 "<a id=\"back\" href=\"{page}\">This state in Chainring's explorer</a> {} ",
-                address::tour_link(variant.entry())
+                address::tour_link(variant.system())
             );
-            let about = format!("{}. {}", variant.entry().about, notes(variant).join(" "));
+            let about = format!("{}. {}", variant.system().about, notes(variant).join(" "));
             (about, "takes every step separately, so it meets more states than")
         }
         Model::Plain(plain) => (plain.about(), "searches the same states as"),

@@ -10,6 +10,7 @@ use super::state::{STYLE, figure};
 use super::taken::{self, prose};
 use crate::lab::overview;
 use crate::lab::page::{Page, escaped};
+use chainring_proofs::internal::catalogue::HasSystem;
 use chainring_proofs::runs::Variant;
 
 /// The guided runs, by protocol.
@@ -80,7 +81,7 @@ fn parse(file: &'static str) -> (&'static str, Vec<Stop>) {
 /// Takes the steps of these pages, and returns the parts of their path.
 fn follow(variant: &Variant, stops: &[Stop]) -> Result<Vec<String>, String> {
     let schedule: Vec<_> = stops.iter().map(|stop| &*stop.schedule).collect();
-    let followed = variant.entry().follow(None, &schedule.join("\n"), None);
+    let followed = variant.system().follow(None, &schedule.join("\n"), None);
     followed.stuck.map_or(Ok(followed.trace.path.split('/').map(String::from).collect()), Err)
 }
 

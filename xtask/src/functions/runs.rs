@@ -2,8 +2,7 @@
 
 use super::instrument::{Function, mark};
 use super::marks::FOLDER;
-use chainring_proofs::catalogue::{self, Effort};
-use chainring_proofs::components;
+use chainring_proofs::internal::catalogue::{self, Effort};
 use chainring_proofs::walk::Protocol;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -61,9 +60,8 @@ impl Runs<'_> {
         match side {
             Side::Nodes => self.tortures(minutes),
             Side::Models => {
-                let models = catalogue::all().into_iter().filter(|it| it.effort == Effort::Default);
-                let components = components::all().into_iter().map(|it| it.name);
-                let names: BTreeSet<_> = models.map(|it| it.name).chain(components).collect();
+                let models = catalogue::select(&[], Effort::Default)?;
+                let names: BTreeSet<_> = models.iter().map(|model| model.name()).collect();
                 self.checks(side, names.into_iter().map(str::to_string).collect(), limit)
             }
             Side::Walks => {

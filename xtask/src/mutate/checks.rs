@@ -1,8 +1,8 @@
 //! What each mutation has to get past: models, schedules, simulations and unit tests.
 
-use chainring_proofs::catalogue::{self, Effort};
 use chainring_proofs::checker::run::Options;
-use chainring_proofs::{components, mutants, record, simulations};
+use chainring_proofs::internal::catalogue::{self, Effort};
+use chainring_proofs::{mutants, record, simulations};
 use serde::{Deserialize, Serialize};
 use simulations::Simulation;
 
@@ -47,11 +47,9 @@ pub struct Seen {
 /// All checks: models of at most so many states on record, schedules, so many seeds of each system
 /// at least, and unit tests.
 pub fn all(states: usize, seeds: u64) -> Vec<Check> {
-    let models = catalogue::all().into_iter().chain(catalogue::endings());
-    let models = models.filter(|entry| entry.effort == Effort::Default);
-    let models = models
-        .filter_map(|entry| Some((record::of(entry.name)?.unique_states, entry.name.to_string())));
-    let models = models.chain(components::all().into_iter().map(|it| (it.states, it.name.into())));
+    let models = catalogue::all().into_iter().filter(|model| model.effort() == Effort::Default);
+    let models =
+        models.filter_map(|it| Some((record::of(it.name())?.unique_states, it.name().to_string())));
     let mut models: Vec<_> = models.filter(|(size, _)| *size <= states).collect();
     models.sort();
     let schedules = mutants::all().into_iter().filter(|mutant| mutant.schedule.is_some());
@@ -87,10 +85,8 @@ fn one(name: &str) -> Seen {
         let fell = driven.fell.map(|verdict| verdict.property.to_string());
         return Seen { fell, states: 0, steps: driven.trace.steps.len() };
     }
-    let report = match catalogue::find(name) {
-        Some(entry) => entry.run(None, &Options { threads: 1, ..Options::default() }),
-        None => components::all().iter().find(|it| it.name == name).expect("a model").search(),
-    };
+    let model = catalogue::all().into_iter().find(|it| it.name() == name).expect("a model");
+    let report = model.run(&Options { threads: 1, ..Options::default() });
     let fallen = report.properties.iter().find(|verdict| !verdict.stands);
     // A search that stops at a failure has not reached everything.
     let fallen = report.properties.iter().find(|it| !it.stands && it.trace.is_some()).or(fallen);

@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 use std::{fs, io};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-/// What protocols are not made of: mechanisms have mutants of their own, and which messages are
+/// What protocols are not made of: rules have mutants of their own, and which messages are
 /// obsolete the checker alone asks. `shipped.rs` has settings and `sources.rs` a list of files.
 const LEFT_OUT: [&str; 10] = [
     "mechanism.rs",

@@ -4,7 +4,7 @@ use super::checks::{self, Check, Seen, TESTS};
 use super::copy::Build;
 use super::places::Point;
 use super::report::{self, REASONS, Reason};
-use chainring_proofs::catalogue::{self, Effort};
+use chainring_proofs::internal::catalogue::{self, Effort};
 use chainring_proofs::threads::side_by_side;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

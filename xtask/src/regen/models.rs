@@ -2,7 +2,7 @@
 
 use crate::{program, root};
 use chainring_examples::Anything;
-use chainring_proofs::{catalogue, components};
+use chainring_proofs::internal::catalogue::{self, Model};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::fs;
@@ -58,7 +58,6 @@ impl Report {
 
 /// Checks the named models, or the default ones, or reads `--from FILE...`; and writes their rows.
 pub fn regenerate(arguments: &[String]) -> Anything<()> {
-    let endings: Vec<_> = catalogue::endings().iter().map(|entry| entry.name).collect();
     let mut reports = Vec::new();
     match arguments {
         [option, files @ ..] if option == "--from" && !files.is_empty() => {
@@ -77,10 +76,7 @@ pub fn regenerate(arguments: &[String]) -> Anything<()> {
             }
         }
     }
-    // The models of components have their counts in their source.
-    let components = components::all();
-    reports.retain(|report| components.iter().all(|it| it.name != report.name));
-    let order: Vec<_> = catalogue::all().iter().map(|entry| entry.name).chain(endings).collect();
+    let order = Vec::from_iter(catalogue::all().iter().map(Model::name));
     let path = root().join(FILE);
     fs::write(&path, with_rows(&fs::read_to_string(&path)?, &reports, &order)?)?;
     println!("rows written to {FILE}: {}", reports.len());

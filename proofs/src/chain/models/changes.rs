@@ -1,19 +1,19 @@
 //! Chain models in which the set of coordinators changes.
 
-use crate::chain::setup::Change;
-use crate::chain::{Client, Mortal, Setup};
+use crate::chain::config::Change;
+use crate::chain::{Client, Config, Mortal};
 use crate::checker::entry::Entry;
 use chainring_model::kv::Op;
 
 /// Returns a chain of two without clients, whose tail may be suspected.
-fn idle(change: Change) -> Setup {
-    Setup::new(2, []).suspects([1]).changing(change)
+fn idle(change: Change) -> Config {
+    Config::new(2, []).suspects([1]).changing(change)
 }
 
-pub(super) fn models() -> Vec<Entry<Setup>> {
+pub(super) fn models() -> Vec<Entry<Config>> {
     let served = |change| {
         let clients = [Client::new([Op::Put("a".into()), Op::Get]).near(1)];
-        Setup::new(2, clients).suspects([1]).changing(change)
+        Config::new(2, clients).suspects([1]).changing(change)
     };
     vec![
         Entry::new(
@@ -34,7 +34,7 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
         Entry::new(
             "change-removed",
             "a removed coordinator crashes and comes back, with or without the newer view",
-            idle(Change::Removed).suspects([]).crashes(1, Mortal::Coordinators),
+            Config { suspects: None, ..idle(Change::Removed) }.crashes(1, Mortal::Coordinators),
         ),
         Entry::new(
             "change-shrink",
@@ -49,14 +49,14 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
         Entry::new(
             "change-recover",
             "two of three coordinators are lost, and an operator recovers with the third",
-            Setup { heartbeats: 1, ..served(Change::Recovery) },
+            Config { heartbeats: 1, ..served(Change::Recovery) },
         ),
     ]
 }
 
 /// Returns the models of leases during changes with further ballots, a crash, or sets of different
 /// sizes.
-pub(super) fn leases() -> Vec<Entry<Setup>> {
+pub(super) fn leases() -> Vec<Entry<Config>> {
     vec![
         Entry::new(
             "change-again",

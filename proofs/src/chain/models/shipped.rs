@@ -2,11 +2,11 @@
 //! many states for an exhaustive search, so only random walks cover that combination.
 
 use crate::chain::Reached::*;
-use crate::chain::{Client, CrashTargets, Setup};
+use crate::chain::{Client, Config, CrashTargets};
 use crate::checker::entry::Entry;
 use chainring_model::kv::Op;
 
-pub(super) fn models() -> Vec<Entry<Setup>> {
+pub(super) fn models() -> Vec<Entry<Config>> {
     vec![
         Entry::new(
             "chain-default",
@@ -21,38 +21,32 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
         Entry::new(
             "chain-failover",
             "three replicas, a write and a read: any replica crashes, and any is removed",
-            failover(),
+            Config { shows_failover: true, ..failover() },
         ),
         Entry::new(
             "chain-new-head",
             "three replicas, a write and a read: the head crashes, and its successor takes over",
-            new_head(),
+            Config { shows_failover: true, ..new_head() },
         ),
     ]
 }
 
-fn three() -> Setup {
-    let setup = Setup::new(3, [Client::new([Op::Put("a".into()), Op::Get])]);
-    setup.reached([ReadFound, HeadLost, MiddleLost, TailLost])
+fn three() -> Config {
+    let config = Config::new(3, [Client::new([Op::Put("a".into()), Op::Get])]);
+    config.reached([ReadFound, HeadLost, MiddleLost, TailLost])
 }
 
-fn failover() -> Setup {
+fn failover() -> Config {
     three().like_a_node().views(1, 1).crashes(1, CrashTargets::Replicas)
 }
 
 /// The README's model. It retains no entries and has no probes for rolled-back disks, so that
 /// stateright's Explorer can search all its states.
-fn new_head() -> Setup {
-    Setup::new(3, [Client::new([Op::Put("a".into()), Op::Get]).near(0)])
+fn new_head() -> Config {
+    Config::new(3, [Client::new([Op::Put("a".into()), Op::Get]).near(0)])
         .copies(2)
         .views(1, 1)
         .suspects([0])
         .crashes(1, CrashTargets::Replica(0))
         .reached([ReadFound, HeadLost, RemovedUnaware, RecoveredAndServed])
-}
-
-/// Returns whether this is one of the two models that must reach a failover. The released `Setup`
-/// and `Reached` have no room for that goal, and a user's setup must get no goal that it lacks.
-pub(in crate::chain) fn shows_failover(setup: &Setup) -> bool {
-    [failover(), new_head()].into_iter().any(|other| other.in_batches() == *setup)
 }

@@ -24,7 +24,6 @@ pub(super) fn system() -> components::System {
         "2 replicas, 1 coordinator, 1 write; the tail is idle, or has a backlog, long steps, \
          large saves or a checkpoint; at one of 6 times one or all links to it fail, or its disk \
          is slow or hangs",
-        6_549,
         |without| Faults(System::new(Timeouts::default(), Duration::from_secs(30), without)),
         &[
             ("a backlog excuses silence", Rule::BacklogApart, REMOVED),

@@ -24,7 +24,6 @@ pub(super) fn system() -> System {
         "busy-reports",
         "1 node; any 3 of 14 periods: rest, steps, transfers, backlogs, saves, checkpoints, slow \
          and hung commits, pauses and silence",
-        2_774,
         Reports,
         &[
             ("a node is silent about a large save", Rule::SaveExcuses, REPORTS),

@@ -32,7 +32,6 @@ pub(super) fn system() -> System {
         "busy-timers",
         "1 timer of a coordinator, a replica, a gateway or a ring; 1 of 6 replicas is busy or has \
          a backlog, or 2 are; that ends at one of 4 times or never; 2 lost messages, or a pause",
-        18_015,
         |without| Timers { cases: cases::all(), without },
         &[
             ("a pause counts as a member's silence", Rule::OwnStallExcuses, WAITS),

@@ -19,7 +19,6 @@ pub(super) fn system() -> System {
         "clocks-adoption",
         "3 nodes, 2 of them followed; 1 clock wrong by 100 ms or an hour; round trips of up to \
          400 ms; nodes down; any restarts",
-        1_396,
         Adoption,
         &[
             ("no time is adopted", Rule::TimeAdopted, SHARED),

@@ -27,7 +27,6 @@ pub(super) fn system() -> System {
         "clocks-distant",
         "1 node with any of 6 clocks, and 1 or 2 peers; round trips of up to 400 ms that are \
          steady, stall once, or are late 7 times in 8; 1 jump of the clock",
-        8_806,
         Distant,
         &[("a late answer counts as exact", Rule::RoundTripCounted, ACCURATE)],
     )

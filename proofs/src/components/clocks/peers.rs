@@ -35,7 +35,6 @@ pub(super) fn system() -> System {
         "clocks-peers",
         "1 node that has no peers, serves alone, needs a peer or is a chain of its own, in any \
          order; its clock is right or wrong; any answers lost",
-        138,
         Peers,
         &[
             ("a node that needs its peers trusts its clock", Rule::OwnClockIfAlone, TRUSTED),

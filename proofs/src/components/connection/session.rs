@@ -25,7 +25,6 @@ pub(super) fn system() -> System {
         "connection-session",
         "1 gateway with 2 lanes and 1 restart; requests and replies of 3 numbers and 3 \
          incarnations, in any order and repeated",
-        98,
         |forgets: Option<()>| Session { forgets_incarnation: forgets.is_some() },
         &[("a gateway starts with its old incarnation", (), STARTS)],
     )

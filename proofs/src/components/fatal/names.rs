@@ -26,7 +26,6 @@ pub(super) fn system() -> System {
         "fatal-names",
         "1 replica runs any of 2 commands for 9 ticks of 50 ms, and dies at any tick; up to 2 \
          messages in a row are lost",
-        680,
         Names,
         &[
             ("a dead node has named nothing", Rule::CommandNamed, REFUSED),

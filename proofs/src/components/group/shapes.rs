@@ -30,7 +30,6 @@ pub(super) fn system() -> System {
         "group-shapes",
         "4 nodes with 2 or 3 replicas of each key, in a stable or a joint view; 1 group of 2 keys \
          from any node; each replica has no value, a small one or a large one",
-        1_415,
         Setup,
         &[],
     )

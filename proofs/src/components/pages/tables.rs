@@ -50,7 +50,6 @@ pub(super) fn system() -> System {
         "pages-tables",
         "a learner with old rows copies 5 pages of 4 tables; 3 writes or deletes, single or in \
          batches, on up to 3 lanes and across a gateway's restart",
-        35_304,
         |lacks| Tables(mechanisms_without(lacks)),
         &[
             ("an older page replaces a changed row", Rule::RowsByAge, SAME),

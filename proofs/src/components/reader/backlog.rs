@@ -19,7 +19,6 @@ pub(super) fn system() -> System {
     System::new(
         "reader-backlog",
         "1 member and 4 entries of 0, 1 or 3 bytes, of which it keeps 2; any are skipped",
-        1_739,
         |fault: Option<()>| Setup { polls: fault.is_none() },
         &[("a backlog does not look for skipped entries", (), SERVED)],
     )

@@ -19,7 +19,6 @@ pub(super) fn system() -> System {
     System::new(
         "reader-lag",
         "1 member with a cache, and 3 entries; any delays and lapsed leases; an unnoticed removal",
-        11_497,
         Setup,
         &[
             ("a member with a lease counts as current", Fault::IgnoresLog, CURRENT),

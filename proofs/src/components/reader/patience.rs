@@ -19,7 +19,6 @@ pub(super) fn system() -> System {
     System::new(
         "reader-patience",
         "1 reader for subscribers or caches; any answers of 2 nodes, and any seconds between them",
-        150,
         |fault: Option<()>| Setup { nodes: if fault.is_some() { 1 } else { NODES } },
         &[("a reader asks only one member for its place", (), PLACE)],
     )

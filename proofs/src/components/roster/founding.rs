@@ -164,7 +164,6 @@ pub(super) fn system() -> System {
     System::new(
         "roster-founding",
         "3 nodes, 2 lost volumes, any restarts, 1 write",
-        5_470,
         |dropped| Founding { dropped },
         &[
             ("a new store does not wait for silent peers", Rule::WaitForSilentPeers, READABLE),

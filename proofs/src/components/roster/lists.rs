@@ -18,7 +18,6 @@ pub(super) fn system() -> System {
         "roster-lists",
         "3 lists and 3 nodes, of which 2 have one number; 4 additions, moves, stores or removals; \
          any merges",
-        18_139,
         |is_replaced: Option<()>| Lists { replaces: is_replaced.is_some() },
         &[("a peer's list replaces the node's own", (), COMPLETE)],
     )

@@ -289,14 +289,14 @@ impl Model for Removal {
 }
 
 pub(super) fn systems() -> [System; 4] {
-    let system = |name, states, is_ring, coordinators: Set, mutants: &[_]| {
+    let system = |name, is_ring, coordinators: Set, mutants: &[_]| {
         let bounds = if coordinators == FOUNDERS {
             "3 nodes and 1 new one, 3 coordinators; 1 write, 1 lost disk, 2 removals, 1 new view"
         } else {
             "3 nodes and 1 new one, 1 coordinator; 1 write, 1 lost disk, 2 removals, 1 new view"
         };
         let build = move |dropped| Removal { is_ring, coordinators, dropped };
-        System::new(name, bounds, states, build, mutants)
+        System::new(name, bounds, build, mutants)
     };
     let of_chain = [
         ("a running node is removed", Rule::Heed(Objection::Running), SPARED),
@@ -312,9 +312,9 @@ pub(super) fn systems() -> [System; 4] {
     ];
     let of_sole = [("the last copy is removed", Rule::Heed(Objection::Needed), KEPT)];
     [
-        system("roster-removal-chain", 7_979, false, FOUNDERS, &of_chain),
-        system("roster-removal-ring", 11_831, true, FOUNDERS, &of_ring),
-        system("roster-removal-chain-sole", 7_348, false, 1, &[]),
-        system("roster-removal-ring-sole", 7_348, true, 1, &of_sole),
+        system("roster-removal-chain", false, FOUNDERS, &of_chain),
+        system("roster-removal-ring", true, FOUNDERS, &of_ring),
+        system("roster-removal-chain-sole", false, 1, &[]),
+        system("roster-removal-ring-sole", true, 1, &of_sole),
     ]
 }

@@ -30,7 +30,6 @@ pub(super) fn systems() -> [System; 2] {
             "roster-views-chain",
             "4 nodes and 4 changes of a chain's view: learners, handovers, forced removals, other \
              coordinators; any nodes silent",
-            686,
             |fault| Views::<chain::View> { changes: 4, fault, protocol: PhantomData },
             &[("a learner counts as a copy", Fault::TrustsTarget, KEPT)],
         ),
@@ -38,7 +37,6 @@ pub(super) fn systems() -> [System; 2] {
             "roster-views-ring",
             "5 nodes and 3 changes of a ring's view: joins, departures, forced removals, other \
              coordinators; any nodes silent",
-            1_524,
             |fault| Views::<ring::View> { changes: 3, fault, protocol: PhantomData },
             &[
                 ("a ring's newcomer counts as a copy", Fault::TrustsTarget, KEPT),

@@ -3,16 +3,17 @@
 
 use crate::checker::entry::Entry;
 use crate::machine::{reading, single, writing};
-use crate::ring::{Client, Mortal, Planted, Reached, Setup};
+use crate::ring::{Client, Config, Mortal, Planted, Reached};
 use chainring_model::kv::Op;
 
-/// Builds a setup with one client, on its own gateway, for each list of batches in `clients`.
-fn setup(clients: &[&[Op]]) -> Setup {
+/// Builds a configuration with one client, on its own gateway, for each list of batches in
+/// `clients`.
+fn config(clients: &[&[Op]]) -> Config {
     let client = |(gateway, ops): (usize, &&[Op])| {
         let ops = ops.iter().map(|op| ("y".into(), op.clone())).collect();
         Client { gateway, ops, lists: false }
     };
-    Setup { key: "y", ..Setup::new(clients.iter().enumerate().map(client)) }
+    Config { key: "y", ..Config::new(clients.iter().enumerate().map(client)) }
 }
 
 fn write(runs: &str) -> Op {
@@ -23,9 +24,9 @@ fn read(runs: &str) -> Op {
     reading(runs).1
 }
 
-pub(super) fn models() -> Vec<Entry<Setup>> {
+pub(super) fn models() -> Vec<Entry<Config>> {
     use Reached::*;
-    let rivals = || setup(&[&[write("incr y | incr y")], &[write("incr y")]]);
+    let rivals = || config(&[&[write("incr y | incr y")], &[write("incr y")]]);
     vec![
         Entry::new(
             "ring-batch",
@@ -42,14 +43,14 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-batch-unchanged",
             "batches without writes, and of reads, beside a write that may stay half done",
-            setup(&[&[write("incr y")], &[write("get y"), read("get y")]])
+            config(&[&[write("incr y")], &[write("get y"), read("get y")]])
                 .attempts(1)
                 .reached([ReadCompletes]),
         ),
         Entry::new(
             "ring-batch-expiry",
             "a key gets a deadline, and a client with a late clock and then an early one reads it",
-            setup(&[
+            config(&[
                 &[write("set y 1, expire y")],
                 &[read("late get y"), write("late get y"), read("get y")],
             ])
@@ -59,7 +60,7 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-batch-rider",
             "a gateway's second batch takes one round, unless a rival has prepared",
-            setup(&[&[write("pop y")], &[write("incr y"), write("incr y")]])
+            config(&[&[write("pop y")], &[write("incr y"), write("incr y")]])
                 .attempts(1)
                 .riders()
                 .reached([OneRound]),
@@ -67,7 +68,7 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-batch-crash",
             "a gateway crashes with a batch under way, and an expired key is purged",
-            setup(&[&[write("set y 1, expire y"), write("late get y")]])
+            config(&[&[write("set y 1, expire y"), write("late get y")]])
                 .attempts(1)
                 .crashes(1, Mortal::Gateways)
                 .of_two()
@@ -78,15 +79,15 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
 }
 
 /// Shrinks a ring to one node, which leaves room for more attempts and views.
-fn of_one(setup: Setup) -> Setup {
-    Setup { nodes: 1, ring: vec![0], ..setup }
+fn of_one(config: Config) -> Config {
+    Config { nodes: 1, ring: vec![0], ..config }
 }
 
 /// The views in which a second node replaces the only one.
 const REPLACED: &[(&[usize], &[usize])] = &[(&[0], &[1]), (&[1], &[1])];
 
 /// Returns the models in which a batch is proposed more than once, or meets a single operation.
-pub(super) fn retries() -> Vec<Entry<Setup>> {
+pub(super) fn retries() -> Vec<Entry<Config>> {
     use Reached::*;
     let twice = || write("incr y | incr y");
     let put = single::batch(&"x".into(), &Op::Put("1".into()));
@@ -94,7 +95,7 @@ pub(super) fn retries() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-batch-move",
             "a batch is executed again in each view, with other replies if a rival has written",
-            of_one(setup(&[&[twice()], &[write("incr y")]]))
+            of_one(config(&[&[twice()], &[write("incr y")]]))
                 .plan(REPLACED)
                 .attempts(3)
                 .rounds(3)
@@ -103,12 +104,12 @@ pub(super) fn retries() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-batch-often",
             "two gateways execute batches on one node, in up to four attempts each",
-            of_one(setup(&[&[twice()], &[write("incr y")]])).attempts(4).reached([ContendedTwice]),
+            of_one(config(&[&[twice()], &[write("incr y")]])).attempts(4).reached([ContendedTwice]),
         ),
         Entry::new(
             "ring-batch-rider-again",
             "a batch in one round is refused, executed again, and found by a later attempt",
-            of_one(setup(&[&[write("incr y"), twice()], &[write("pop y")]]))
+            of_one(config(&[&[write("incr y"), twice()], &[write("pop y")]]))
                 .riders()
                 .attempts(3)
                 .reached([OneRound, ContendedTwice]),
@@ -116,15 +117,18 @@ pub(super) fn retries() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-batch-withdrawn",
             "a batch writes in one attempt and nothing in the next, and deadlines pass",
-            Setup { deadlines: true, ..Setup::new([0, 1].map(|it| Client::new(it, [Op::Delete]))) }
-                .of_two()
-                .planted([0, 1], Planted::value(0, "1"))
-                .reached([Contended, RefusalProposed, UnknownTookEffect]),
+            Config {
+                deadlines: true,
+                ..Config::new([0, 1].map(|it| Client::new(it, [Op::Delete])))
+            }
+            .of_two()
+            .planted([0, 1], Planted::value(0, "1"))
+            .reached([Contended, RefusalProposed, UnknownTookEffect]),
         ),
         Entry::new(
             "ring-batch-mixed",
             "a batch writes the value that a key has, and a single operation deletes the key",
-            Setup::new([Client::new(0, put), Client::new(1, [Op::Delete])])
+            Config::new([Client::new(0, put), Client::new(1, [Op::Delete])])
                 .of_two()
                 .planted([0, 1], Planted::value(0, "1"))
                 .reached([Contended, FoundBuiltUpon]),
@@ -133,11 +137,11 @@ pub(super) fn retries() -> Vec<Entry<Setup>> {
 }
 
 /// Returns the models in which a key expires beside view changes, repairs and purges.
-pub(super) fn expiring() -> Vec<Entry<Setup>> {
+pub(super) fn expiring() -> Vec<Entry<Config>> {
     use Reached::*;
     let expires = || {
         let reads = read("get y | late get y");
-        setup(&[&[write("set y 1, expire y"), reads, write("get y | late get y")]])
+        config(&[&[write("set y 1, expire y"), reads, write("get y | late get y")]])
     };
     vec![
         Entry::new(

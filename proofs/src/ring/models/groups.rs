@@ -1,7 +1,7 @@
 //! Says which of the ring's models have groups, and adds small models that are made for them.
 
 use crate::checker::entry::Entry;
-use crate::ring::{Client, Mortal, Planted, Reached, Setup};
+use crate::ring::{Client, Config, Mortal, Planted, Reached};
 use chainring_model::kv::Op;
 
 /// The names of the models that switch groups off. With groups a model has up to a hundred times as
@@ -11,35 +11,36 @@ const WITHOUT_GROUPS: &str = include_str!("without_groups.txt");
 
 const COUNT: Op = Op::Increment(1);
 
-/// Returns whether the built-in model of this name has groups.
-pub(crate) fn has_groups(name: &str) -> bool {
-    WITHOUT_GROUPS.lines().all(|off| off != name)
+/// Switches a model's groups off, if its name is listed.
+pub(in crate::ring) fn with_listed_traffic(entry: Entry<Config>) -> Entry<Config> {
+    let is_listed = WITHOUT_GROUPS.lines().any(|name| name == entry.name);
+    if is_listed { entry.map(Config::without_groups) } else { entry }
 }
 
-/// Returns a setup of one client, with one attempt for each operation.
-fn client<const N: usize>(ops: [Op; N]) -> Setup {
-    Setup::new([Client::new(0, ops)]).attempts(1)
+/// Returns a configuration of one client, with one attempt for each operation.
+fn client<const N: usize>(ops: [Op; N]) -> Config {
+    Config::new([Client::new(0, ops)]).attempts(1)
 }
 
-/// Returns a setup of two gateways that count one key up, in one attempt each.
-fn rivals() -> Setup {
-    Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1)
+/// Returns a configuration of two gateways that count one key up, in one attempt each.
+fn rivals() -> Config {
+    Config::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1)
 }
 
-fn of_one(setup: Setup) -> Setup {
-    Setup { nodes: 1, ring: vec![0], ..setup }
+fn of_one(config: Config) -> Config {
+    Config { nodes: 1, ring: vec![0], ..config }
 }
 
 fn value() -> Planted {
     Planted::value(0, "1")
 }
 
-fn crashing(setup: Setup) -> Setup {
-    setup.crashes(1, Mortal::Nodes).reached([Reached::RecoveredAndServed])
+fn crashing(config: Config) -> Config {
+    config.crashes(1, Mortal::Nodes).reached([Reached::RecoveredAndServed])
 }
 
 /// Returns the models without faults.
-pub(super) fn writes() -> Vec<Entry<Setup>> {
+pub(super) fn writes() -> Vec<Entry<Config>> {
     use Reached::*;
     let reader = Client::new(1, [Op::Get, Op::Get]);
     vec![
@@ -51,7 +52,7 @@ pub(super) fn writes() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-group-remote",
             "two groups of a gateway whose own node is no replica of the key",
-            Setup { ring: vec![1, 2, 3], ..client([COUNT, COUNT]).nodes(4) },
+            Config { ring: vec![1, 2, 3], ..client([COUNT, COUNT]).nodes(4) },
         ),
         Entry::new("ring-group-rivals", "the groups of two gateways meet at three nodes", rivals()),
         Entry::new(
@@ -62,12 +63,12 @@ pub(super) fn writes() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-group-lanes",
             "two groups of one gateway write one key",
-            Setup::new([0, 0].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1).of_two(),
+            Config::new([0, 0].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1).of_two(),
         ),
         Entry::new(
             "ring-group-read",
             "a client reads twice beside a group's write, and may have to complete it",
-            Setup::new([Client::new(0, [COUNT]), reader])
+            Config::new([Client::new(0, [COUNT]), reader])
                 .attempts(1)
                 .of_two()
                 .reached([ReadFound, ReadCompletes]),
@@ -76,7 +77,7 @@ pub(super) fn writes() -> Vec<Entry<Setup>> {
 }
 
 /// Returns the models in which a crash loses promises, or ends a group.
-pub(super) fn crashes() -> Vec<Entry<Setup>> {
+pub(super) fn crashes() -> Vec<Entry<Config>> {
     use Reached::*;
     vec![
         Entry::new(
@@ -117,14 +118,14 @@ pub(super) fn crashes() -> Vec<Entry<Setup>> {
             client([COUNT, COUNT])
                 .of_two()
                 .crashes(1, Mortal::Whole)
-                .syncs()
+                .slow_disks_everywhere()
                 .reached([GivenUp, RecoveredAndServed]),
         ),
     ]
 }
 
 /// Returns the models in which each other feature meets groups and a crash.
-pub(super) fn features() -> Vec<Entry<Setup>> {
+pub(super) fn features() -> Vec<Entry<Config>> {
     use Reached::*;
     let lister = Client::new(1, [Op::Get]).listing();
     let deletes = client([Op::Delete]).of_two().planted([0, 1], value());
@@ -137,7 +138,7 @@ pub(super) fn features() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-group-unknown",
             "a group's deadline passes at any moment, a client reads, and a node crashes",
-            Setup { deadlines: true, ..crashing(client([COUNT, Op::Get]).of_two()) }
+            Config { deadlines: true, ..crashing(client([COUNT, Op::Get]).of_two()) }
                 .reached([UnknownTookEffect, ReadFound]),
         ),
         Entry::new(
@@ -160,7 +161,7 @@ pub(super) fn features() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-group-list",
             "a client lists all keys beside a promise in memory, and a node crashes",
-            crashing(Setup::new([Client::new(0, [COUNT]), lister]).attempts(1).of_two())
+            crashing(Config::new([Client::new(0, [COUNT]), lister]).attempts(1).of_two())
                 .reached([Listed]),
         ),
         Entry::new(
@@ -179,14 +180,14 @@ pub(super) fn features() -> Vec<Entry<Setup>> {
                 .views(1, 0)
                 .shipped([0])
                 .crashes(1, Mortal::Whole)
-                .syncs()
+                .slow_disks_everywhere()
                 .reached([OneRound, Purged, RecoveredAndServed]),
         ),
     ]
 }
 
 /// Returns the models in which a group meets a new view.
-pub(super) fn views() -> Vec<Entry<Setup>> {
+pub(super) fn views() -> Vec<Entry<Config>> {
     use Reached::*;
     let pair = || client([COUNT]).of_two().planted([0, 1], value()).attempts(2);
     let alone = || of_one(client([COUNT])).planted([0], value()).attempts(2);
@@ -211,7 +212,12 @@ pub(super) fn views() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-group-reform-own",
             "the gateway's own replica is force-removed when a newcomer has fetched from it",
-            alone().nodes(2).gone([0]).reform().views(1, 2).reached([Fetched, GivenUpByVote]),
+            alone()
+                .nodes(2)
+                .gone([0])
+                .reform_during_move()
+                .views(1, 2)
+                .reached([Fetched, GivenUpByVote]),
         ),
     ]
 }
@@ -219,54 +225,47 @@ pub(super) fn views() -> Vec<Entry<Setup>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalogue::{self, Effort, Subject};
     use crate::checker::graph::Graph;
     use crate::checker::reduce::Pruning;
+    use crate::models::{self, Effort};
     use chainring_model::Without;
     use chainring_model::ring::Message;
     use chainring_model::shipped::Feature;
 
     #[test]
     fn half_of_the_default_models_have_groups_and_each_listed_name_is_a_model() {
-        let all = Vec::from_iter(catalogue::all().into_iter().chain(catalogue::endings()));
+        let all = models::systems();
         for name in WITHOUT_GROUPS.lines() {
             assert!(all.iter().any(|entry| entry.name == name), "{name}");
         }
-        let mut default = crate::ring::models::all();
+        let mut default = crate::ring::models::built_in();
         default.retain(|entry| entry.effort == Effort::Default);
-        let with_groups = default.iter().filter(|entry| has_groups(entry.name)).count();
+        let with_groups = default.iter().filter(|entry| entry.subject.traffic.has_groups()).count();
         assert!(2 * with_groups >= default.len(), "{with_groups} of {}", default.len());
     }
 
     #[test]
     fn each_feature_meets_groups_and_a_crash_in_a_default_model() {
         for feature in Feature::OF_RING {
-            let meets = |entry: &catalogue::Entry| {
-                let Subject::Ring(setup) = &entry.subject else { return false };
-                let off = setup.switched_off(entry.traffic(setup));
+            let meets = |entry: &models::ActorSystem| {
+                let models::Config::Ring(config) = &entry.config else { return false };
+                let off = config.switched_off();
                 entry.effort == Effort::Default
-                    && setup.crashes > 0
+                    && entry.steps != models::Steps::Fair
+                    && config.crashes > 0
                     && !off.contains(feature)
                     && !off.contains(&Feature::Groups)
             };
-            assert!(catalogue::all().iter().any(meets), "{feature:?}");
+            assert!(models::systems().iter().any(meets), "{feature:?}");
         }
-    }
-
-    #[test]
-    fn a_users_own_entry_has_no_groups() {
-        let setup = client([COUNT]);
-        let traffic = |name| Entry::new(name, "", Subject::Ring(setup.clone())).traffic(&setup);
-        assert!(traffic("ring-group-twice").has_groups());
-        assert!(!traffic("mine").has_groups());
     }
 
     /// A replica's first promise waits for its disk, so only a later one takes the usual path.
     #[test]
     fn a_model_has_a_promise_that_leaves_at_once_and_without_its_content() {
-        let entry = catalogue::find("ring-group-twice").expect("a model");
-        let Subject::Ring(setup) = &entry.subject else { panic!("a ring") };
-        let model = setup.node_model(entry.traffic(setup), Without(None), Pruning::On);
+        let entry = models::find("ring-group-twice").expect("a model");
+        let models::Config::Ring(config) = &entry.config else { panic!("a ring") };
+        let model = config.node_model(Without(None), Pruning::On);
         let is_short = |msg: &Message| {
             let Message::PromiseKeys(answer) = msg else { return false };
             answer.is_synced && answer.promises.iter().any(|promise| promise.content.is_none())

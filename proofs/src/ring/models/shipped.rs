@@ -2,17 +2,17 @@
 //! search is feasible only with one client. Random walks cover more clients.
 
 use crate::checker::entry::Entry;
-use crate::ring::{Client, Planted, Reached, Setup};
+use crate::ring::{Client, Config, Planted, Reached};
 use chainring_model::kv::Op;
 
-pub(super) fn models() -> Vec<Entry<Setup>> {
+pub(super) fn models() -> Vec<Entry<Config>> {
     use Reached::*;
-    let deletes = Setup::new([Client::new(0, [Op::Delete])]).attempts(1);
+    let deletes = Config::new([Client::new(0, [Op::Delete])]).attempts(1);
     vec![
         Entry::new(
             "ring-shipped",
             "three nodes with every feature but groups, in one view: a key is written and deleted",
-            Setup::new([Client::new(0, [Op::Put("a".into()), Op::Delete])])
+            Config::new([Client::new(0, [Op::Put("a".into()), Op::Delete])])
                 .attempts(1)
                 .views(3, 0)
                 .shipped([2])

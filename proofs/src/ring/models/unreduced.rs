@@ -1,8 +1,9 @@
 //! Ring models that run without the reductions whose assumptions the checker cannot assert: see
-//! [`reduce`](crate::checker::reduce). A model's name selects its reductions.
+//! [`reduce`](crate::checker::reduce).
 
 use crate::checker::entry::Entry;
-use crate::ring::{Client, Planted, Reached, Setup};
+use crate::checker::reduce::Pruning;
+use crate::ring::{Client, Config, Planted, Reached};
 use chainring_model::kv::Op;
 
 const PAIR: &[usize] = &[0, 1];
@@ -11,17 +12,24 @@ fn count() -> Op {
     Op::Increment(1)
 }
 
-/// Returns a setup of one client, whose operations may time out at any moment.
-fn alone<const N: usize>(ops: [Op; N]) -> Setup {
-    Setup { deadlines: true, ..Setup::new([Client::new(0, ops)]) }
+/// Returns a configuration of one client, whose operations may time out at any moment.
+fn alone<const N: usize>(ops: [Op; N]) -> Config {
+    Config { deadlines: true, ..Config::new([Client::new(0, ops)]) }
+}
+
+fn with_pruning<const N: usize>(
+    models: [Entry<Config>; N],
+    pruning: Pruning,
+) -> Vec<Entry<Config>> {
+    models.map(|entry| entry.map(|config| Config { pruning, ..config })).into()
 }
 
 /// Returns the models that drop only obsolete messages.
-pub(super) fn stepwise() -> Vec<Entry<Setup>> {
+pub(super) fn stepwise() -> Vec<Entry<Config>> {
     use Reached::*;
     let value = Planted::value(1, "1");
     let rivals = [Client::new(0, [count(), count()]), Client::new(1, [count()])];
-    vec![
+    let models = [
         Entry::new(
             "ring-stepwise-write",
             "a write and a read meet a new view and a deadline after any of their replies",
@@ -64,7 +72,7 @@ pub(super) fn stepwise() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-stepwise-fetch",
             "a newcomer meets a new view when one of its two sources has answered",
-            Setup::new([])
+            Config::new([])
                 .of_two()
                 .planted([0, 1], value)
                 .plan(&[(PAIR, &[1, 2]), (PAIR, &[1, 2]), (&[1, 2], &[1, 2])])
@@ -73,7 +81,7 @@ pub(super) fn stepwise() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-stepwise-purge",
             "a node meets a new view when one of two others has confirmed its tombstone",
-            Setup::new([])
+            Config::new([])
                 .planted([0, 1, 2], Planted::tombstone(1))
                 .sweeps()
                 .plan(&[(&[0, 1, 2], &[0])])
@@ -82,47 +90,52 @@ pub(super) fn stepwise() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-stepwise-clients",
             "a slow client's next write comes after a new view, and may take one round",
-            alone([count(), count()])
+            Config { slow_clients: true, ..alone([count(), count()]) }
                 .of_two()
                 .riders()
                 .attempts(1)
                 .plan(&[(PAIR, PAIR)])
-                .slow_clients()
                 .reached([OneRound]),
         ),
         Entry::new(
             "ring-stepwise-outbid",
             "a gateway's piggybacked ballot is outbid between two writes of its slow client",
-            Setup { nodes: 1, ring: vec![0], deadlines: true, ..Setup::new(rivals) }
-                .riders()
-                .attempts(1)
-                .slow_clients()
-                .reached([OneRound]),
+            Config {
+                nodes: 1,
+                ring: vec![0],
+                deadlines: true,
+                slow_clients: true,
+                ..Config::new(rivals)
+            }
+            .riders()
+            .attempts(1)
+            .reached([OneRound]),
         ),
-    ]
+    ];
+    with_pruning(models, Pruning::Steps)
 }
 
 /// Returns the models that keep every message for ever.
-pub(super) fn unreduced() -> Vec<Entry<Setup>> {
+pub(super) fn unreduced() -> Vec<Entry<Config>> {
     use Reached::*;
     let rivals = [0, 1].map(|gateway| Client::new(gateway, [count()]));
-    vec![
+    let models = [
         Entry::new(
             "ring-unreduced-rivals",
             "every message stays, while two writes meet refusals and deadlines",
-            Setup { deadlines: true, ..Setup::new(rivals) }.of_two().attempts(1),
+            Config { deadlines: true, ..Config::new(rivals) }.of_two().attempts(1),
         ),
         Entry::new(
             "ring-unreduced-view",
             "every message stays, while a write and a read meet a new view and deadlines",
-            Setup { nodes: 1, ring: vec![0], ..alone([count(), Op::Get]) }
+            Config { nodes: 1, ring: vec![0], ..alone([count(), Op::Get]) }
                 .plan(&[(&[0], &[0])])
                 .reached([Contended, ReadFound]),
         ),
         Entry::new(
             "ring-unreduced-move",
             "every message stays, while a key moves to another node",
-            Setup { nodes: 1, ring: vec![0], ..Setup::new([]) }
+            Config { nodes: 1, ring: vec![0], ..Config::new([]) }
                 .planted([0], Planted::value(1, "1"))
                 .plan(&[(&[0], &[1]), (&[1], &[1])])
                 .reached([NewRingServes]),
@@ -130,12 +143,13 @@ pub(super) fn unreduced() -> Vec<Entry<Setup>> {
         Entry::new(
             "ring-unreduced-purge",
             "every message stays, while a tombstone is copied and purged, and the view changes",
-            Setup::new([])
+            Config::new([])
                 .of_two()
                 .planted([0], Planted::tombstone(1))
                 .sweeps()
                 .plan(&[(PAIR, PAIR)])
                 .reached([PurgedByAll]),
         ),
-    ]
+    ];
+    with_pruning(models, Pruning::Off)
 }

@@ -2,8 +2,7 @@
 //! symmetric.
 
 use crate::checker::checked::ActionOf;
-use crate::ring::setup::{CrashTargets, Setup};
-use crate::ring::traffic::Traffic;
+use crate::ring::config::{Config, CrashTargets};
 use crate::ring::world::access::{AnyActor, SystemOf, pending, state_of};
 use crate::ring::world::{Access, EPOCH};
 use chainring_model::coordinator;
@@ -11,11 +10,11 @@ use chainring_model::ring::{ActorState, Message, Phase, Report, Timer};
 use stateright::actor::{ActorModelAction, Id};
 use std::collections::BTreeMap;
 
-impl Setup {
+impl Config {
     /// Returns the groups of interchangeable nodes, for symmetry reduction. Nodes are
     /// interchangeable if they belong to the same rings and never join a ring, and no gateway asks
     /// them first. There are no groups unless every ring stores the key on all its members.
-    pub(in crate::ring) fn symmetric_nodes(&self, traffic: Traffic) -> Vec<Vec<usize>> {
+    pub(in crate::ring) fn symmetric_nodes(&self) -> Vec<Vec<usize>> {
         let rings: Vec<&Vec<usize>> = [&self.ring]
             .into_iter()
             .chain(self.plan.iter().flat_map(|(old, new)| [old, new]))
@@ -30,7 +29,7 @@ impl Setup {
             return Vec::new();
         }
         let mut groups: BTreeMap<Vec<bool>, Vec<usize>> = BTreeMap::new();
-        let asked_first = self.asked_first(traffic);
+        let asked_first = self.asked_first();
         for node in self.ring.iter().filter(|it| self.ring.len() <= 3 && !asked_first.contains(it))
         {
             // Exclude a node that leaves the ring and later rejoins.
@@ -72,7 +71,7 @@ impl Setup {
             }
             ActorModelAction::Deliver { dst, msg, .. } => match A::message(msg) {
                 Message::Views(coordinator::Msg::Report(Report::Reform { .. }))
-                    if self.decoded().removes_during_move =>
+                    if self.removes_during_move =>
                 {
                     let nodes = system.nodes();
                     open(dst)

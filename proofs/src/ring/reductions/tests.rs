@@ -6,10 +6,9 @@ use crate::checker::reduce::Pruning;
 use crate::checker::run::{Options, run};
 use crate::history::History;
 use crate::ring::actor::{Actor, Model};
-use crate::ring::traffic::Traffic;
 use crate::ring::world::Access;
 use crate::ring::world::access::{StateOf, SystemOf, pending};
-use crate::ring::{Client, CrashTargets, InitialRegister, Setup};
+use crate::ring::{Client, Config, CrashTargets, InitialRegister};
 use crate::simulate::dice::Dice;
 use chainring_model::Without;
 use chainring_model::kv::Op;
@@ -19,19 +18,19 @@ use std::collections::BTreeSet;
 
 const COUNT: Op = Op::Increment(1);
 
-fn small() -> Vec<Setup> {
-    let writer = || Setup::new([Client::new(0, [COUNT])]).attempts(1);
-    let rivals = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
-    let alone = |setup| Setup { nodes: 1, ring: vec![0], ..setup };
-    let setups = [
+fn small() -> Vec<Config> {
+    let writer = || Config::new([Client::new(0, [COUNT])]).attempts(1);
+    let rivals = Config::new([0, 1].map(|gateway| Client::new(gateway, [COUNT]))).attempts(1);
+    let alone = |config| Config { nodes: 1, ring: vec![0], ..config };
+    let configs = [
         writer(),
         writer().of_two().crashes(1, CrashTargets::Nodes),
         writer().of_two().planted([0], InitialRegister::value(0, "1")).repairs([1]),
-        Setup::new([Client::new(0, [COUNT, COUNT])]).attempts(1).of_two(),
+        Config::new([Client::new(0, [COUNT, COUNT])]).attempts(1).of_two(),
         alone(writer().attempts(2)).plan(&[(&[0], &[1]), (&[1], &[1])]),
         alone(rivals.attempts(2)),
     ];
-    setups.map(Setup::in_batches).into()
+    configs.map(Config::in_batches).into()
 }
 
 /// Returns whether a gateway is counting replies or awaiting a retry.
@@ -47,15 +46,14 @@ fn is_in_between(state: &StateOf<Actor>) -> bool {
 /// Returns the states of actors, disks and histories, up to the order of symmetric nodes. Each
 /// state counts once for every history that `histories` derives from it.
 fn reachable(
-    setup: &Setup,
+    config: &Config,
     pruning: Pruning,
     histories: fn(&SystemOf<Actor>) -> Vec<History>,
 ) -> BTreeSet<Option<u64>> {
-    let traffic = Traffic::Grouped;
-    let model = setup.node_model(traffic, Without(None), pruning);
+    let model = config.node_model(Without(None), pruning);
     let mut digests = BTreeSet::new();
     for state in Graph::of(&model).states().filter(|state| !is_in_between(state)) {
-        let images = setup.images_of(model.actors(), traffic, &state.system);
+        let images = config.images_of(model.actors(), &state.system);
         digests.extend(histories(&state.system).iter().map(|history| {
             images
                 .iter()
@@ -75,22 +73,22 @@ fn the_reductions_reach_the_same_states_with_groups() {
     let begun = |system: &SystemOf<Actor>| {
         pending(system).filter_map(|(id, _)| system.history.begin(id)).collect()
     };
-    for setup in small() {
-        let [reduced, all] = [Pruning::On, Pruning::Steps].map(|it| reachable(&setup, it, own));
-        assert!(reduced.len() > 5 && reduced.is_subset(&all), "{setup}");
+    for config in small() {
+        let [reduced, all] = [Pruning::On, Pruning::Steps].map(|it| reachable(&config, it, own));
+        assert!(reduced.len() > 5 && reduced.is_subset(&all), "{config}");
         let missing = &all - &reduced;
-        assert!(missing.is_empty() || !setup.plan.is_empty(), "{setup}");
-        assert!(missing.is_subset(&reachable(&setup, Pruning::On, begun)), "{setup}");
+        assert!(missing.is_empty() || !config.plan.is_empty(), "{config}");
+        assert!(missing.is_subset(&reachable(&config, Pruning::On, begun)), "{config}");
     }
 }
 
 /// An audit keeps every message, so only the smallest systems can be searched whole.
 #[test]
 fn a_dropped_message_never_has_an_effect_at_one_node_with_groups() {
-    let writer = Setup::new([Client::new(0, [COUNT])]).attempts(2).in_batches();
-    let setup = Setup { nodes: 1, ring: vec![0], ..writer }.crashes(1, CrashTargets::Nodes);
+    let writer = Config::new([Client::new(0, [COUNT])]).attempts(2).in_batches();
+    let config = Config { nodes: 1, ring: vec![0], ..writer }.crashes(1, CrashTargets::Nodes);
     let model = || {
-        let model = setup.node_model(Traffic::Grouped, Without(None), Pruning::Audit);
+        let model = config.node_model(Without(None), Pruning::Audit);
         model.property(Property::always("audit", Model::audit))
     };
     let report = run(model, &Options::default());
@@ -100,8 +98,8 @@ fn a_dropped_message_never_has_an_effect_at_one_node_with_groups() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_dropped_message_has_no_effect_in_random_runs_with_groups() {
-    for setup in small() {
-        let model = setup.node_model(Traffic::Grouped, Without(None), Pruning::Audit);
+    for config in small() {
+        let model = config.node_model(Without(None), Pruning::Audit);
         let mut dropped = 0;
         for seed in 0..100 {
             let mut dice = Dice::new(seed);
@@ -111,20 +109,21 @@ fn a_dropped_message_has_no_effect_in_random_runs_with_groups() {
                     break;
                 }
                 let state = dice.pick(&next);
-                assert!(model.audit(&state), "{setup}, seed {seed}");
+                assert!(model.audit(&state), "{config}, seed {seed}");
                 dropped += state.retired.len() + state.spent.len();
                 next = model.next_states(&state);
             }
         }
-        assert!(dropped > 0, "{setup}");
+        assert!(dropped > 0, "{config}");
     }
 }
 
 #[test]
 fn without_groups_a_node_has_as_many_states_as_the_released_actor() {
-    let rivals = Setup::new([0, 1].map(|gateway| Client::new(gateway, [COUNT])));
-    let setup = rivals.attempts(1).in_batches();
+    let rivals = Config::new([0, 1].map(|gateway| Client::new(gateway, [COUNT])));
+    let config = rivals.attempts(1).in_batches();
+    let setup = crate::ring::Setup::from(config.clone());
     let released = Graph::of(&setup.model(Without(None), Pruning::On)).states().count();
-    let model = setup.node_model(Traffic::Single, Without(None), Pruning::On);
+    let model = config.without_groups().node_model(Without(None), Pruning::On);
     assert_eq!(Graph::of(&model).states().count(), released);
 }

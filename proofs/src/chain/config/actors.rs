@@ -1,7 +1,7 @@
 //! Builds a model's actors. They are the production actors, with smaller limits and some features
 //! disabled.
 
-use super::Setup;
+use super::{Config, Features};
 use crate::chain::access::{ProofActor, ProofStore};
 use crate::machine;
 use chainring_model::Without;
@@ -13,25 +13,33 @@ use chainring_model::store::Store;
 use stateright::actor::{Id, model_timeout};
 use std::time::Duration;
 
-impl Setup {
+impl Config {
     /// Enables every production feature, and sets the numbers of coordinators and view changes.
     pub(crate) fn shipped(self, coordinators: usize, views: u64) -> Self {
-        Setup { complaints: true, deadlines: true, ..self.like_a_node().views(coordinators, views) }
+        let config = self.like_a_node().views(coordinators, views);
+        Config { complaints: true, deadlines: true, features: Features::All, ..config }
+    }
+
+    /// Applies the production settings: `min-copies = 2`, and log entries retained for returning
+    /// members.
+    pub(crate) fn like_a_node(self) -> Self {
+        Config { features: Features::LikeANode, ..self.copies(2).retaining(8) }
     }
 
     /// Returns whether this configuration disables a feature. `min-copies` and log retention are
     /// set by their own fields instead.
     fn switches_off(&self, feature: Feature) -> bool {
+        let is_like_a_node = self.features >= Features::LikeANode;
         let off = [
             (Feature::Deadlines, !self.deadlines),
-            (Feature::Complaints, !self.complaints || self.decoded().like_a_node),
-            (Feature::LeaseWhenAlone, !self.anew && !self.decoded().like_a_node),
-            (Feature::Probes, !self.decoded().like_a_node || self.joiners > 0),
-            (Feature::ReadAhead, !self.is_upgraded()),
+            (Feature::Complaints, !self.complaints || is_like_a_node),
+            (Feature::LeaseWhenAlone, !self.anew && !is_like_a_node),
+            (Feature::Probes, !is_like_a_node || self.joiners > 0),
+            (Feature::ReadAhead, !self.is_upgraded),
             (Feature::RejoinDelay, true),
             (Feature::Backoff, true),
         ];
-        !self.decoded().all_features && off.contains(&(feature, true))
+        self.features != Features::All && off.contains(&(feature, true))
     }
 
     /// Returns an actor builder for `min-copies = copies`. The feature `spared` is never disabled.
@@ -54,7 +62,7 @@ impl Setup {
         let actors = ChainActors::new(timeouts, copies, retained, mechanisms);
         let actors =
             if self.has_only_operations() { actors } else { actors.executing(machine::INTACT) };
-        let actors = shaped(actors, if self.is_upgraded() { 1 } else { READS_AHEAD });
+        let actors = shaped(actors, if self.is_upgraded { 1 } else { READS_AHEAD });
         let off = Feature::OF_CHAIN.iter().copied();
         let off = off.filter(|feature| self.switches_off(*feature) && Some(*feature) != spared);
         off.fold(actors, ChainActors::without)
@@ -101,7 +109,7 @@ impl Setup {
             let builder = self.builder(mechanisms, copies, None);
             let gateway = builder.gateway(script(number), client.nearest.map(Id::from), view);
             // A node has request slots for blocking pops, which retry past their deadline.
-            let is_persistent = self.decoded().all_features && self.has_batches();
+            let is_persistent = self.features == Features::All && self.has_batches();
             let gateway = if is_persistent { gateway.persistent_from(1) } else { gateway };
             (ProofActor::Gateway(gateway), Some(store))
         });
@@ -122,8 +130,8 @@ impl Setup {
                 self.voted && place == 0 || self.granted && place == 1 || self.is_lost(place);
             let followers = (0..clients).map(gateway).collect();
             let copies = if self.lax && place == 0 { 1 } else { self.copies };
-            let beside =
-                (self.decoded().all_features && place < self.all_replicas()).then(|| place.into());
+            let beside = (self.features == Features::All && place < self.all_replicas())
+                .then(|| place.into());
             let builder = self.builder(mechanisms, copies, None);
             let mut coordinator = builder.coordinator(followers, beside, self.copies);
             if self.is_reconfigurable() {

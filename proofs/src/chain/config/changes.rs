@@ -1,6 +1,6 @@
 //! Scenarios in which a chain model's set of coordinators changes.
 
-use super::Setup;
+use super::Config;
 use crate::chain::access::{Action, FIRST_EPOCH, SystemAccess, World, replicas, views};
 use chainring_model::chain::{Message, Timer, View};
 use chainring_model::coordinator::msg::Install;
@@ -13,8 +13,8 @@ use std::collections::BTreeSet;
 type Indices = &'static [usize];
 
 /// Identifies a scenario for changing the coordinators, by its index in [`PLANS`].
-#[derive(Clone, Copy)]
-pub(in crate::chain) enum Change {
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Change {
     Only,
     Leases,
     Rivals,
@@ -189,23 +189,23 @@ impl Plan {
     }
 }
 
-impl Setup {
+impl Config {
     /// Makes the set of coordinators change as in the scenario `change`.
     pub(in crate::chain) fn changing(mut self, change: Change) -> Self {
         let plan = &PLANS[change as usize];
         let places = plan.sets.iter().flat_map(|set| set.iter());
         self.coordinators = places.max().map_or(0, |last| last + 1);
         self.proposers = self.coordinators;
-        self = self.with_coordinator_plan(change as usize);
-        if self.is_unbounded() {
+        self.change = Some(change);
+        if self.is_unbounded {
             return self;
         }
-        Setup { views: plan.sets.len() as u64, ends_early: true, ..self.rounds(1) }
+        Config { views: plan.sets.len() as u64, ends_early: true, ..self.rounds(1) }
     }
 
     /// Returns the scenario for changing the coordinators, if any.
     pub(in crate::chain) fn plan(&self) -> Option<&'static Plan> {
-        PLANS.get(self.decoded().coordinator_plan?)
+        Some(&PLANS[self.change? as usize])
     }
 
     /// Returns whether a member receives views that change the coordinators. Such a member trusts
@@ -271,7 +271,7 @@ impl Setup {
 
     /// Returns the reachability checks of the coordinator-change scenario, if any.
     pub(in crate::chain) fn goals_of_plan<W: World>(&self) -> Vec<Property<W>> {
-        if self.plan().is_none() || self.is_unbounded() {
+        if self.plan().is_none() || self.is_unbounded {
             return Vec::new();
         }
         let removes = |_: &W, state: &W::State| {

@@ -1,11 +1,11 @@
 //! Ring models whose clients send batches, as nodes do.
 
-use super::Setup;
+use super::Config;
 use crate::machine::single;
 use crate::ring::machine::ANNOTATED_KEY;
 use chainring_model::kv::{Key, Op};
 
-impl Setup {
+impl Config {
     /// Sends each operation as a [batch of a single command](single), and lets the coordinators
     /// follow the rules for changing their set.
     #[doc(hidden)]
@@ -21,7 +21,7 @@ impl Setup {
         let (main, annotated) = (Key::from(self.key), Key::from(ANNOTATED_KEY));
         let ops = self.clients.iter_mut().flat_map(|client| &mut client.ops);
         ops.filter(|(key, _)| *key == main).for_each(|(key, _)| *key = annotated.clone());
-        Setup { key: ANNOTATED_KEY, ..self.in_batches() }
+        Config { key: ANNOTATED_KEY, ..self.in_batches() }
     }
 
     fn ops(&self) -> impl Iterator<Item = &Op> {
@@ -46,6 +46,6 @@ impl Setup {
     /// Returns whether the coordinators follow the rules for changing their set. Only a model of
     /// single operations has the fixed set that programs of earlier releases have.
     pub(crate) fn is_reconfigurable(&self) -> bool {
-        self.has_batches() || self.clients.is_empty() || self.decoded().has_standby
+        self.has_batches() || self.clients.is_empty() || self.has_standby
     }
 }

@@ -4,15 +4,15 @@ mod actors;
 mod batches;
 mod changes;
 mod display;
-mod encoding;
 mod faults;
 mod stores;
 
-pub(super) use changes::Change;
-pub(super) use faults::Fault;
+pub(crate) use changes::Change;
+pub(crate) use faults::Fault;
 
 use super::access::FIRST_EPOCH;
 use super::reached::Reached;
+use crate::checker::reduce::Pruning;
 use crate::checker::schedule::OUTSIDE;
 use chainring_model::chain::msg::{Durable, Update};
 use chainring_model::chain::{self, Entry, Message, Reads, Term, View};
@@ -40,7 +40,7 @@ pub struct Client {
 /// The configuration of a chain model. Actor ids go to the replicas first, then to one gateway per
 /// client, then to the clients, and last to the coordinators.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Setup {
+pub struct Config {
     /// How many replicas are in the first view's chain.
     pub replicas: usize,
     /// The number of additional replicas that ask to join.
@@ -56,16 +56,17 @@ pub struct Setup {
     pub retained: usize,
     /// The clients, each behind a gateway of its own.
     pub clients: Vec<Client>,
-    /// The total number of crashes, each followed by a recovery. `u8::MAX` selects a random walk:
-    /// crashes and timers are unbounded, and every disk is slow.
+    /// The total number of crashes, each followed by a recovery.
     pub crashes: u8,
+    /// Whether the system is one for random walks, which bound neither crashes nor timers.
+    pub is_unbounded: bool,
     /// The actors that may crash.
     pub mortal: CrashTargets,
-    /// Whether a crashed actor loses its store. If `crashes` is 0, it instead means that the
-    /// replica named by [`CrashTargets::Replica`] starts with a faulty disk: rolled back with
-    /// [`Stored::Value`], or holding a wrong value with [`Stored::Values`].
+    /// Whether a crashed actor loses its store.
     pub disks_lost: bool,
-    /// Whether an update of an earlier epoch is in flight at the start; see [`Setup::late`].
+    /// The member that starts with a faulty disk.
+    pub(crate) faulty_disk: Option<(usize, Fault)>,
+    /// Whether an update of an earlier epoch is in flight at the start; see [`Config::late`].
     pub late: bool,
     /// Whether the network may drop messages permanently.
     pub lossy: bool,
@@ -79,17 +80,17 @@ pub struct Setup {
     pub coordinators: usize,
     /// The number of coordinators that may suspect members, at any time.
     pub proposers: usize,
-    /// The only member that the second coordinator suspects; see [`Setup::rival`].
+    /// The only member that the second coordinator suspects; see [`Config::rival`].
     pub rival: Option<usize>,
-    /// The maximum number of ballot rounds per epoch; see [`Setup::rounds`].
+    /// The maximum number of ballot rounds per epoch; see [`Config::rounds`].
     pub rounds: Option<u32>,
     /// The maximum number of view changes.
     pub views: u64,
     /// Whether a coordinator keeps suspecting and starts new ballots while its own proposal is
     /// pending. This lets one view remove several members, and lets suspects recover in between.
     pub impatient: bool,
-    /// The members that may be suspected. Empty means all.
-    pub suspects: Vec<usize>,
+    /// The members that may be suspected, or `None` for all.
+    pub suspects: Option<Vec<usize>>,
     /// The maximum number of extra heartbeats that a replica sends after the one at each startup.
     pub heartbeats: u64,
     /// Whether heartbeats and lease grants are delivered immediately.
@@ -98,28 +99,33 @@ pub struct Setup {
     pub slow_clients: bool,
     /// Whether a replica may learn of its own completed sync with a delay.
     pub hears_late: bool,
-    /// Whether coordinators have slow disks (a crash can lose unsynced writes), as replicas do. If
-    /// `mortal` lets no coordinator crash on its own, this instead makes every disk slow
-    /// throughout.
+    /// Whether coordinators that may crash have slow disks, as replicas do. A crash then loses
+    /// their unsynced writes.
     pub slow_council: bool,
+    /// Whether the syncs of every actor may be delayed, throughout the execution.
+    pub all_disks_slow: bool,
     /// The maximum number of uncommitted entries, or `None` for the production value.
     pub window: Option<usize>,
     /// The `min-copies` setting.
     pub copies: usize,
     /// Whether the first coordinator has `min-copies = 1`, regardless of `copies`.
     pub lax: bool,
-    /// Whether the last coordinator starts two views behind; see [`Setup::behind`].
+    /// Whether the last coordinator starts two views behind; see [`Config::behind`].
     pub behind: bool,
-    /// Whether the second coordinator has voted already; see [`Setup::voted`].
+    /// Whether the second coordinator has voted already; see [`Config::voted`].
     pub voted: bool,
     /// Whether the second coordinator starts out dead, with a lease grant still in flight; see
-    /// [`Setup::granted`].
+    /// [`Config::granted`].
     pub granted: bool,
-    /// Whether a `Prepare` from the dead second coordinator is in flight; see [`Setup::overtaken`].
+    /// Whether a `Prepare` from the dead second coordinator is in flight; see
+    /// [`Config::overtaken`].
     pub overtaken: bool,
-    /// The members that an operator force-removes at any time in the first view. A number of 32,768
-    /// or more instead selects other requests of an operator.
+    /// The members that an operator force-removes at any time in the first view.
     pub given_up: Vec<usize>,
+    /// The replica that an operator tells to leave and to join, at any time and repeatedly.
+    pub leaver: Option<usize>,
+    /// The scenario in which the set of coordinators changes.
+    pub(crate) change: Option<Change>,
     /// Whether an operator, at any time, declares the only member lost and re-bootstraps the chain
     /// from the joiner.
     pub anew: bool,
@@ -136,6 +142,27 @@ pub struct Setup {
     pub reached: Vec<Reached>,
     /// The faults that may be permanent in a liveness check.
     pub absent: PermanentFaults,
+    /// Which of the features without a field of their own are on.
+    pub(crate) features: Features,
+    /// Whether the tail starts below the feature level from which it reads ahead, and learns of
+    /// that level at any time.
+    pub is_upgraded: bool,
+    /// Whether some execution must show a failover from a crashed head.
+    pub shows_failover: bool,
+    /// The state-space reductions of a search with atomic steps.
+    pub pruning: Pruning,
+}
+
+/// How many of a node's features a model has. Each further one multiplies the states.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) enum Features {
+    /// Only those that a field switches on.
+    Few,
+    /// A lone replica needs a lease, and replicas probe each other for rolled-back disks unless
+    /// there is a joiner. Only joiners report unresponsive peers, since no member could be removed.
+    LikeANode,
+    /// Every feature.
+    All,
 }
 
 /// The initial contents of the stores in a chain model.
@@ -243,10 +270,10 @@ impl Client {
     }
 }
 
-impl Setup {
+impl Config {
     /// Creates a chain without crashes or message loss.
     pub fn new(replicas: usize, clients: impl IntoIterator<Item = Client>) -> Self {
-        Setup {
+        Config {
             replicas,
             joiners: 0,
             taught: false,
@@ -256,7 +283,9 @@ impl Setup {
             clients: clients.into_iter().collect(),
             crashes: 0,
             mortal: CrashTargets::All,
+            is_unbounded: false,
             disks_lost: false,
+            faulty_disk: None,
             late: false,
             lossy: false,
             deadlines: false,
@@ -268,12 +297,13 @@ impl Setup {
             rounds: None,
             views: 0,
             impatient: false,
-            suspects: Vec::new(),
+            suspects: None,
             heartbeats: 0,
             swift_leases: true,
             slow_clients: false,
             hears_late: false,
             slow_council: false,
+            all_disks_slow: false,
             window: None,
             copies: 1,
             lax: false,
@@ -282,6 +312,8 @@ impl Setup {
             granted: false,
             overtaken: false,
             given_up: Vec::new(),
+            leaver: None,
+            change: None,
             anew: false,
             complaints: false,
             cut: false,
@@ -289,26 +321,34 @@ impl Setup {
             grows: false,
             reached: vec![Reached::AllReturned],
             absent: PermanentFaults::default(),
+            features: Features::Few,
+            is_upgraded: false,
+            shows_failover: false,
+            pruning: Pruning::On,
         }
     }
 
     /// Sets the number of crashes and the actors that may crash.
     pub fn crashes(mut self, crashes: u8, mortal: CrashTargets) -> Self {
-        (self.crashes, self.mortal) = (crashes, mortal);
+        self.crashes = crashes;
+        self.mortal = mortal;
         self
     }
 
     /// Sets the number of coordinators and the maximum number of view changes. One coordinator
     /// suspects members.
     pub fn views(mut self, coordinators: usize, views: u64) -> Self {
-        (self.coordinators, self.proposers, self.views) = (coordinators, 1, views);
+        self.coordinators = coordinators;
+        self.proposers = 1;
+        self.views = views;
         self
     }
 
     /// Lets the second coordinator suspect only the member `suspect`, so that two views may be
     /// proposed for one epoch. That member's heartbeats and lease grants arrive immediately.
     pub fn rival(mut self, suspect: usize) -> Self {
-        (self.proposers, self.rival) = (2, Some(suspect));
+        self.proposers = 2;
+        self.rival = Some(suspect);
         self
     }
 
@@ -328,14 +368,20 @@ impl Setup {
 
     /// Restricts suspicions to these members.
     pub fn suspects(mut self, suspects: impl IntoIterator<Item = usize>) -> Self {
-        self.suspects = suspects.into_iter().collect();
+        self.suspects = Some(suspects.into_iter().collect());
         self
+    }
+
+    /// Prevents the coordinators from suspecting any member.
+    pub fn without_suspects(self) -> Self {
+        self.suspects([])
     }
 
     /// Allows delays to the heartbeats and lease grants of members that may be suspected, and
     /// allows `heartbeats` extra heartbeats.
     pub fn slow_leases(mut self, heartbeats: u64) -> Self {
-        (self.swift_leases, self.heartbeats) = (false, heartbeats);
+        self.swift_leases = false;
+        self.heartbeats = heartbeats;
         self
     }
 
@@ -351,6 +397,11 @@ impl Setup {
         self
     }
 
+    /// Lets an operator tell a replica to leave and to join.
+    pub fn leaving(self, replica: usize) -> Self {
+        Config { leaver: Some(replica), ..self }
+    }
+
     /// Lets an operator re-bootstrap the chain from the joiner's old disk.
     pub fn anew(mut self) -> Self {
         self.anew = true;
@@ -359,13 +410,16 @@ impl Setup {
 
     /// Adds a learner to the first view, with `parts` rows per state-transfer message.
     pub fn teaching(mut self, parts: usize) -> Self {
-        (self.joiners, self.taught, self.parts) = (1, true, Some(parts));
+        self.joiners = 1;
+        self.taught = true;
+        self.parts = Some(parts);
         self
     }
 
     /// Adds a replica that asks to join, with `parts` rows per state-transfer message.
     pub fn joining(mut self, parts: usize) -> Self {
-        (self.joiners, self.parts) = (1, Some(parts));
+        self.joiners = 1;
+        self.parts = Some(parts);
         self
     }
 
@@ -395,7 +449,8 @@ impl Setup {
     /// ballot of coordinator 2 and died, and coordinator 1 restarted. Only coordinator 2 suspects
     /// members; coordinator 1 starts no ballot to get its vote decided.
     pub fn voted(mut self) -> Self {
-        (self.voted, self.ends_early) = (true, true);
+        self.voted = true;
+        self.ends_early = true;
         self
     }
 
@@ -406,7 +461,7 @@ impl Setup {
         self
     }
 
-    /// Extends [`Setup::granted`] with a `Prepare` from the dead second coordinator, in flight to
+    /// Extends [`Config::granted`] with a `Prepare` from the dead second coordinator, in flight to
     /// the third coordinator.
     pub fn overtaken(mut self) -> Self {
         self.overtaken = true;
@@ -428,9 +483,20 @@ impl Setup {
         self.mortal().into_iter().filter(is_slow)
     }
 
-    /// Returns whether this is the unbounded configuration of a random walk.
-    pub(crate) fn is_unbounded(&self) -> bool {
-        self.decoded().is_walk
+    /// Makes this a system for random walks, in which these actors crash as often as a run allows.
+    pub(super) fn unbounded(self, targets: CrashTargets) -> Self {
+        Config {
+            is_unbounded: true,
+            all_disks_slow: true,
+            features: Features::All,
+            pruning: Pruning::Off,
+            ..self.crashes(u8::MAX, targets)
+        }
+    }
+
+    /// Returns whether any coordinator may suspect the member with this index.
+    pub(super) fn is_suspect(&self, member: usize) -> bool {
+        self.suspects.as_ref().is_none_or(|suspects| suspects.contains(&member))
     }
 
     /// Returns whether the coordinator with this index suspects members.
@@ -444,7 +510,7 @@ impl Setup {
         self.proposes(place)
             && match self.rival.filter(|_| place == 1) {
                 Some(rival) => member == rival,
-                None => self.decoded().may_suspect(member),
+                None => self.is_suspect(member),
             }
     }
 
@@ -458,7 +524,7 @@ impl Setup {
         }
     }
 
-    /// Returns the second coordinator's initial vote, for [`Setup::voted`].
+    /// Returns the second coordinator's initial vote, for [`Config::voted`].
     fn vote(&self) -> coordinator::Row<View> {
         let promised = Ballot { round: 1, proposer: self.view().coordinators[0] };
         let mut view = View { epoch: FIRST_EPOCH + 1, ..self.view() };
@@ -479,7 +545,7 @@ impl Setup {
     /// Returns the messages that are in flight at the start.
     pub(super) fn in_flight(&self) -> Vec<Envelope<Message>> {
         let mut all = self.plan().map(|plan| self.requests(plan)).unwrap_or_default();
-        if !self.decoded().force_removed.is_empty() {
+        if !self.given_up.is_empty() {
             all.extend(self.force_remove_requests());
         }
         all.extend(self.anew.then(|| self.rebootstrap_request()));
@@ -490,7 +556,7 @@ impl Setup {
         all.extend(self.late.then(|| self.late_update()).into_iter().flatten());
         all.extend(self.finding());
         all.extend(self.leave_requests());
-        all.extend(self.is_upgraded().then(|| self.new_level()));
+        all.extend(self.is_upgraded.then(|| self.new_level()));
         all
     }
 
@@ -500,7 +566,7 @@ impl Setup {
         Envelope { src: Id::from(OUTSIDE), dst, msg: Message::Level(READS_AHEAD) }
     }
 
-    /// Returns the delayed view announcement for [`Setup::behind`].
+    /// Returns the delayed view announcement for [`Config::behind`].
     fn late_view(&self) -> Envelope<Message> {
         let mut view = View { epoch: FIRST_EPOCH - 1, ..self.view() };
         view.chain.pop();
@@ -509,7 +575,7 @@ impl Setup {
         Envelope { src, dst, msg }
     }
 
-    /// Returns the messages in flight for [`Setup::voted`]: two lease grants to the last member,
+    /// Returns the messages in flight for [`Config::voted`]: two lease grants to the last member,
     /// and a promise to the third coordinator.
     fn late_grants_and_promise(&self) -> [Envelope<Message>; 3] {
         let [first, second, third] = [0, 1, 2].map(|place| self.view().coordinators[place]);
@@ -525,14 +591,14 @@ impl Setup {
         .map(|(src, dst, msg)| Envelope { src, dst, msg: Message::Views(msg) })
     }
 
-    /// Returns the delayed lease grant for [`Setup::granted`].
+    /// Returns the delayed lease grant for [`Config::granted`].
     fn late_grant(&self) -> Envelope<Message> {
         let grant = coordinator::Msg::Lease(coordinator::msg::Lease { boot: 1, n: 2 });
         let (src, dst) = (self.view().coordinators[1], Id::from(self.replicas - 1));
         Envelope { src, dst, msg: Message::Views(grant) }
     }
 
-    /// Returns the delayed `Prepare` for [`Setup::overtaken`].
+    /// Returns the delayed `Prepare` for [`Config::overtaken`].
     fn late_ballot(&self) -> Envelope<Message> {
         let decided = self.view();
         let (src, dst) = (decided.coordinators[1], decided.coordinators[2]);
@@ -547,7 +613,7 @@ impl Setup {
         Envelope { src, dst: Id::from(self.replicas), msg: Message::Rebootstrap(FIRST_EPOCH) }
     }
 
-    /// Returns the delayed update for [`Setup::late`], and the head's `Durable` for it.
+    /// Returns the delayed update for [`Config::late`], and the head's `Durable` for it.
     fn late_update(&self) -> [Envelope<Message>; 2] {
         let gateway = Id::from(self.all_replicas());
         let id = OpId { gateway, incarnation: 0, lane: 0, seq: 9 };
@@ -561,7 +627,7 @@ impl Setup {
     /// Returns the operator's force-remove request to each coordinator, sent from the first client.
     fn force_remove_requests(&self) -> impl Iterator<Item = Envelope<Message>> {
         let src = Id::from(self.all_replicas() + self.clients.len());
-        let lost = self.decoded().force_removed.iter().copied().map(Id::from).collect();
+        let lost = self.given_up.iter().copied().map(Id::from).collect();
         let report = chain::Report::Reform { epoch: FIRST_EPOCH, lost };
         let msg = Message::Views(coordinator::Msg::Report(report));
         let coordinators = self.view().coordinators.into_iter();
@@ -570,7 +636,7 @@ impl Setup {
 
     /// Returns the operator's requests that a replica leave its chain, and that it join again.
     fn leave_requests(&self) -> impl Iterator<Item = Envelope<Message>> {
-        let (src, leaver) = (Id::from(OUTSIDE), self.decoded().leaver.map(Id::from));
+        let (src, leaver) = (Id::from(OUTSIDE), self.leaver.map(Id::from));
         let requests =
             move |dst| [Message::Leave, Message::Join].map(|msg| Envelope { src, dst, msg });
         leaver.into_iter().flat_map(requests)

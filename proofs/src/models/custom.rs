@@ -3,7 +3,8 @@
 //! The name of such a model spells out its settings, as in `chain,replicas=4,ops=set_x_a+get_x`. So
 //! it can stand wherever a model's name can, also in a URL.
 
-use super::{Entry, Subject};
+use super::system::{ActorSystem, Config};
+use crate::checker::entry::Entry;
 use crate::checker::intern::Interned;
 use crate::{chain, ring};
 use chainring_model::kv::{Key, Op};
@@ -35,6 +36,7 @@ struct System {
     crashes: u8,
     views: u64,
     all_features: bool,
+    groups: bool,
     /// The operations of each client.
     clients: Vec<Vec<(Key, Op)>>,
 }
@@ -44,56 +46,47 @@ pub fn is_custom(name: &str) -> bool {
     name.starts_with("chain,") || name.starts_with("ring,")
 }
 
-/// Returns whether a name has the setting [`GROUPS`].
-pub(super) fn has_groups(name: &str) -> bool {
-    name.split(',').any(|setting| setting == GROUPS)
-}
-
 /// Builds the model that a name describes.
 ///
 /// # Errors
 /// When a setting is unknown or out of range. The sentence names its flag.
-pub fn entry(name: &str) -> Result<Entry, String> {
-    let subject = subject(name)?;
+pub fn entry(name: &str) -> Result<ActorSystem, String> {
+    let config = config(name)?;
     let name = Interned::get(Interned::new(name.to_string()));
-    Ok(Entry::new(name, "a custom system", subject))
+    Ok(Entry::new(name, "a custom system", config).into())
 }
 
-fn subject(name: &str) -> Result<Subject, String> {
+fn config(name: &str) -> Result<Config, String> {
     match name.split_once(',') {
-        Some(("chain", it)) => Ok(Subject::Chain(System::parse(it, &["x", "y"])?.chain())),
-        Some(("ring", it)) => Ok(Subject::Ring(System::parse(it, &["x"])?.ring())),
+        Some(("chain", it)) => Ok(Config::Chain(System::parse(it, &["x", "y"])?.chain())),
+        Some(("ring", it)) => Ok(Config::Ring(System::parse(it, &["x"])?.ring())),
         _ => Err(format!("`{name}` has to begin with `chain,` or `ring,`")),
     }
 }
 
 /// Builds the system that a name describes for random walks, which have all features on.
-pub(crate) fn walked(name: &str) -> Result<Subject, String> {
-    match subject(name)? {
-        Subject::Ring(setup) if setup.coordinators == ring::WITH_STANDBY => Err(format!(
-            "a walk of a ring cannot have {} coordinators: choose one more or fewer",
-            ring::WITH_STANDBY
-        )),
-        Subject::Ring(_) => subject(&format!("{name},all-features")),
+pub(crate) fn walked(name: &str) -> Result<Config, String> {
+    match config(name)? {
+        Config::Ring(_) => config(&format!("{name},all-features")),
         // A chain's walk switches the features on itself, and must keep the number of copies.
         chain => Ok(chain),
     }
 }
 
 /// Says why a system with crashes or view changes has no failover, if it has none.
-pub fn caveat(entry: &Entry) -> Option<&'static str> {
-    match &entry.subject {
-        Subject::Chain(it) if it.crashes == 0 && (it.views == 0 || it.joiners > 0) => None,
-        Subject::Chain(it) if it.replicas + it.joiners <= it.copies => Some(
+pub fn caveat(entry: &ActorSystem) -> Option<&'static str> {
+    match &entry.config {
+        Config::Chain(it) if it.crashes == 0 && (it.views == 0 || it.joiners > 0) => None,
+        Config::Chain(it) if it.replicas + it.joiners <= it.copies => Some(
             "This chain needs all its members for `min-copies`, so a failed node is never removed. \
              Raise --replicas, and give --views 1, to check a failover.",
         ),
-        Subject::Chain(it) if it.views == 0 => Some(
+        Config::Chain(it) if it.views == 0 => Some(
             "This system has no view change, so a crashed node always restarts and is never \
              removed. Add --views 1 to check a failover.",
         ),
-        Subject::Ring(it) if it.crashes == 0 && (it.views == 0 || it.nodes > it.ring.len()) => None,
-        Subject::Ring(it) if it.nodes <= RING_REPLICAS || it.views < 2 => Some(
+        Config::Ring(it) if it.crashes == 0 && (it.views == 0 || it.nodes > it.ring.len()) => None,
+        Config::Ring(it) if it.nodes <= RING_REPLICAS || it.views < 2 => Some(
             "In this system a failed node is never removed: a ring needs a fourth node and two \
              view changes for that. Give --replicas 4 --views 2 to check a removal.",
         ),
@@ -105,6 +98,7 @@ impl System {
     fn parse(settings: &str, keys: &[&str]) -> Result<Self, String> {
         let (mut replicas, mut joiners, mut coordinators, mut crashes) = (3, 0, 1, 0);
         let (mut clients, mut views, mut scripts, mut all_features) = (None, None, vec![], false);
+        let mut groups = false;
         for setting in settings.split(',') {
             let (flag, value) = setting.split_once('=').unwrap_or((setting, ""));
             let within = |least: usize, most: usize| {
@@ -120,7 +114,7 @@ impl System {
                 "views" => views = Some(within(0, MAX_EVENTS)?),
                 "ops" => scripts.push(script(value, keys)?),
                 "all-features" if value.is_empty() => all_features = true,
-                GROUPS if value.is_empty() => {}
+                GROUPS if value.is_empty() => groups = true,
                 _ => {
                     return Err(format!("`{setting}` is no setting: see `chainring check --help`"));
                 }
@@ -143,47 +137,62 @@ impl System {
             scripts = vec![script("incr_x+get_x", keys)?];
         }
         let clients = scripts.into_iter().cycle().take(clients).collect();
-        Ok(System { replicas, joiners, coordinators, crashes, views, all_features, clients })
+        Ok(System {
+            replicas,
+            joiners,
+            coordinators,
+            crashes,
+            views,
+            all_features,
+            groups,
+            clients,
+        })
     }
 
     /// Builds a chain. The first client reads at the tail, the next one at its predecessor, and so
     /// on.
-    fn chain(self) -> chain::Setup {
+    fn chain(self) -> chain::Config {
         let clients = self.clients.into_iter().zip((0..self.replicas).rev().cycle());
         let clients = clients.map(|(ops, nearest)| chain::Client {
             lanes: vec![ops],
             ..chain::Client::new([]).near(nearest)
         });
-        let setup = chain::Setup::new(self.replicas, clients);
-        let setup = match self.all_features {
-            true => setup.shipped(self.coordinators, self.views),
-            false => setup.retaining(8).views(self.coordinators, self.views),
+        let config = chain::Config::new(self.replicas, clients);
+        let config = match self.all_features {
+            true => config.shipped(self.coordinators, self.views),
+            false if self.replicas >= 3 => {
+                config.like_a_node().views(self.coordinators, self.views)
+            }
+            false => config.retaining(8).views(self.coordinators, self.views),
         };
-        let setup = chain::Setup {
+        let config = chain::Config {
             joiners: self.joiners,
             // A short chain keeps one copy, as in a new cluster file, so that it can lose a member.
             copies: if self.replicas < 3 && !self.all_features { 1 } else { self.replicas.min(2) },
             // A run may use up its views or ballots while a client still waits.
             ends_early: self.views > 0,
-            ..setup.crashes(self.crashes, chain::CrashTargets::All)
+            ..config.crashes(self.crashes, chain::CrashTargets::All)
         };
-        setup.in_batches()
+        config.in_batches()
     }
 
     /// Builds a ring. Its first node may be reported as failed if the view can change.
-    fn ring(self) -> ring::Setup {
+    fn ring(self) -> ring::Config {
         let clients = self.clients.into_iter().enumerate();
         let clients = clients.map(|(gateway, ops)| ring::Client { gateway, ops, lists: false });
         let nodes = self.replicas + self.joiners;
-        let mut setup = ring::Setup::new(clients).nodes(nodes).views(self.coordinators, self.views);
-        setup.ring = (0..self.replicas).collect();
+        let mut config =
+            ring::Config::new(clients).nodes(nodes).views(self.coordinators, self.views);
+        config.ring = (0..self.replicas).collect();
         if self.views > 0 {
-            setup = setup.gone([0]);
+            config = config.gone([0]);
         }
         if self.all_features {
-            setup = setup.shipped(0..nodes);
+            config = config.shipped(0..nodes);
+        } else if !self.groups {
+            config = config.without_groups();
         }
-        setup.crashes(self.crashes, ring::CrashTargets::All).in_batches()
+        config.crashes(self.crashes, ring::CrashTargets::All).in_batches()
     }
 }
 

@@ -1,6 +1,6 @@
 //! Models in which one member starts with a faulty disk, and their properties.
 
-use super::Setup;
+use super::{Config, CrashTargets, Features, Stored};
 use crate::chain::access::{
     AnyActor, FIRST_EPOCH, ProofStore, SystemAccess, World, believed, members,
 };
@@ -17,7 +17,7 @@ use stateright::actor::{Envelope, Id};
 
 /// The initial fault of a member's disk.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(in crate::chain) enum Fault {
+pub(crate) enum Fault {
     /// The disk was rolled back, and lacks the one write that the others have committed.
     WentBack,
     /// The disk has a wrong value for key `y`, which the member's consistency audit may report at
@@ -25,13 +25,20 @@ pub(in crate::chain) enum Fault {
     Differs,
 }
 
-impl Setup {
+impl Config {
+    /// Starts a member with a faulty disk, whose syncs may be delayed.
+    pub(in crate::chain) fn faulty(self, member: usize, fault: Fault) -> Self {
+        let stored = if fault == Fault::WentBack { Stored::Value } else { Stored::Values };
+        let config = self.stored(stored).crashes(0, CrashTargets::Replica(member));
+        Config { faulty_disk: Some((member, fault)), ..config }
+    }
+
     /// Applies the configured fault to a replica's store, if this replica is the faulty one.
     pub(super) fn damage(&self, place: usize, store: &mut ProofStore) {
-        if self.decoded().faulty_disk == Some((place, Fault::WentBack)) {
+        if self.faulty_disk == Some((place, Fault::WentBack)) {
             store.delete(&Key::Data("x".into()));
             store.put(Key::Committed, Row::Committed { index: 0, keys: 0 });
-        } else if self.decoded().faulty_disk == Some((place, Fault::Differs)) {
+        } else if self.faulty_disk == Some((place, Fault::Differs)) {
             store.put(Key::Data("y".into()), Row::Data { index: 3, value: "7".into() });
         }
     }
@@ -39,8 +46,7 @@ impl Setup {
     /// Returns the message with which the consistency audit tells a member that its data has
     /// diverged.
     pub(super) fn finding(&self) -> Option<Envelope<Message>> {
-        let (place, _) =
-            self.decoded().faulty_disk.filter(|(_, fault)| *fault == Fault::Differs)?;
+        let (place, _) = self.faulty_disk.filter(|(_, fault)| *fault == Fault::Differs)?;
         let id = Id::from(place);
         Some(Envelope { src: id, dst: id, msg: Message::DataDiverged(FIRST_EPOCH) })
     }
@@ -55,7 +61,7 @@ impl Setup {
         History: Recorder<A::Msg>,
         Checked<A, History>: World<State = CheckedState<A, History>>,
     {
-        match self.decoded().faulty_disk {
+        match self.faulty_disk {
             // The invariants that compare disks are violated from the start.
             Some((_, Fault::WentBack)) => {
                 let refused = Property::sometimes(
@@ -70,17 +76,13 @@ impl Setup {
             }
             None => {}
         }
-        claims.extend(
-            (self.decoded().like_a_node || self.is_unbounded()).then(only_older_copies_are_refused),
-        );
+        claims.extend((self.features >= Features::LikeANode).then(only_older_copies_are_refused));
         claims
     }
 
     /// Returns whether the member with the faulty disk is still running.
     pub(in crate::chain) fn is_undetected(&self, system: &impl SystemAccess) -> bool {
-        self.decoded()
-            .faulty_disk
-            .is_some_and(|(place, _)| believed(system, Id::from(place)).is_some())
+        self.faulty_disk.is_some_and(|(place, _)| believed(system, Id::from(place)).is_some())
     }
 }
 

@@ -1,6 +1,6 @@
 //! The initial contents of the stores in a chain model.
 
-use super::{Retention, Setup, Stored};
+use super::{Config, Retention, Stored};
 use crate::chain::access::FIRST_EPOCH;
 use crate::chain::access::ProofStore;
 use crate::history::History;
@@ -9,7 +9,7 @@ use chainring_model::kv::{Key, Op, OpId, Outcome};
 use chainring_model::store::Store;
 use stateright::actor::Id;
 
-impl Setup {
+impl Config {
     /// Returns the initial client history, seeded with the values that the stores start with.
     pub(in crate::chain) fn history(&self) -> History {
         let mut history = History::default();

@@ -1,7 +1,7 @@
 //! Dispatches a generic operation to a model of any protocol.
 
-use super::lack::{self, Lack};
-use super::{Entry, Subject};
+use super::lack;
+use super::system::{ActorSystem, Config};
 use crate::checker::entry::Steps;
 use crate::checker::explore::Erased;
 use crate::checker::model::Checked;
@@ -9,6 +9,7 @@ use crate::checker::reduce::Pruning;
 use crate::checker::state::{CheckedState, Internable};
 use crate::history::Recorder;
 use crate::{front, membership, ring, witness};
+use chainring_model::internal::{Rule, mechanisms_without};
 use chainring_model::prune::Prune;
 
 /// An operation that is generic over a model's actor and history types.
@@ -47,30 +48,29 @@ impl Question for Erase {
     }
 }
 
-impl Entry {
+impl ActorSystem {
     /// Builds the model with the reductions `pruning`, and erases its actor and history types.
-    pub(crate) fn erased(&self, lacks: Lack, pruning: Pruning) -> Erased {
+    pub(crate) fn erased(&self, lacks: Option<Rule>, pruning: Pruning) -> Erased {
         self.ask_of(lacks, pruning, Erase)
     }
 
     /// Runs `question` on the model with its default state-space reductions. `lacks` is the defect
     /// to inject, if any.
-    pub(crate) fn ask<Q: Question>(&self, lacks: impl Into<Lack>, question: Q) -> Q::Answer {
+    pub(crate) fn ask<Q: Question>(&self, lacks: Option<Rule>, question: Q) -> Q::Answer {
         self.ask_of(lacks, self.reductions(), question)
     }
 
     /// Runs `question` on the model with the given reductions.
     pub(crate) fn ask_of<Q: Question>(
         &self,
-        lacks: impl Into<Lack>,
+        lacks: Option<Rule>,
         pruning: Pruning,
         question: Q,
     ) -> Q::Answer {
-        let lacks: Lack = lacks.into();
-        let mechanisms = lacks.mechanisms();
+        let mechanisms = mechanisms_without(lacks);
         macro_rules! model_of {
-            ($setup:expr) => {
-                model_of!($setup.model(mechanisms, pruning), $setup.fair(mechanisms))
+            ($config:expr) => {
+                model_of!($config.model(mechanisms, pruning), $config.fair(mechanisms))
             };
             ($model:expr, $fair:expr) => {
                 match self.steps {
@@ -80,59 +80,53 @@ impl Entry {
                 }
             };
         }
-        match &self.subject {
-            Subject::Chain(setup) => {
-                let owned = setup.clone();
+        match &self.config {
+            Config::Chain(config) => {
+                let owned = config.clone();
                 let finished = move |model: &_, state: &_| owned.is_finished(model, state);
                 let model = || {
-                    model_of!(setup.node_model(mechanisms, pruning), setup.node_fair(mechanisms))
+                    model_of!(config.node_model(mechanisms, pruning), config.node_fair(mechanisms))
                 };
-                question.ask(|| lacks.apply(model(), lack::break_in_chain), finished)
+                question.ask(|| lack::apply(lacks, model(), lack::break_in_chain), finished)
             }
-            Subject::Ring(setup) => {
-                let traffic = self.traffic(setup);
+            Config::Ring(config) => {
                 let model = || {
-                    model_of!(
-                        setup.node_model(traffic, mechanisms, pruning),
-                        setup.node_fair(traffic, mechanisms)
-                    )
+                    model_of!(config.node_model(mechanisms, pruning), config.node_fair(mechanisms))
                 };
                 question.ask(
-                    || lacks.apply(model(), lack::break_in_ring),
+                    || lack::apply(lacks, model(), lack::break_in_ring),
                     ring::world::access::finished,
                 )
             }
-            Subject::Coordinators(setup) => {
-                let owned = setup.clone();
+            Config::Coordinators(config) => {
+                let owned = config.clone();
                 let finished = move |_: &_, state: &_| owned.is_finished(state);
-                question.ask(|| model_of!(setup), finished)
+                question.ask(|| model_of!(config), finished)
             }
-            Subject::Membership(setup) => {
+            Config::Membership(config) => {
                 let finished = |_: &_, state: &_| membership::agree(state);
-                question.ask(|| model_of!(setup), finished)
+                question.ask(|| model_of!(config), finished)
             }
-            Subject::Witnesses(setup) => {
+            Config::Witnesses(config) => {
                 let finished = |_: &_, state: &_| witness::are_judged(state);
-                question.ask(|| lacks.apply(model_of!(setup), lack::break_in_witness), finished)
+                question
+                    .ask(|| lack::apply(lacks, model_of!(config), lack::break_in_witness), finished)
             }
-            Subject::Front(setup) => {
+            Config::Front(config) => {
                 let finished = |_: &_, state: &_| front::finished(state);
-                question.ask(|| model_of!(setup), finished)
+                question.ask(|| model_of!(config), finished)
             }
         }
     }
 
-    /// Returns the state-space reductions that apply by default when this model is checked. The
-    /// words `unreduced` and `stepwise` in a name select fewer, since `Entry` can gain no field.
-    #[doc(hidden)]
+    /// Returns the state-space reductions that apply by default when this model is checked.
     pub fn reductions(&self) -> Pruning {
-        let is_named = |word| self.name.split('-').any(|part| part == word);
-        match self.steps {
-            Steps::Whole if self.subject.is_unbounded() || is_named("unreduced") => Pruning::Off,
-            Steps::Whole if is_named("stepwise") => Pruning::Steps,
-            Steps::Whole | Steps::Graph => Pruning::On,
-            Steps::Fair => Pruning::Senders,
-            Steps::CrashPoints(_) => Pruning::Off,
+        match (self.steps, &self.config) {
+            (Steps::Whole, Config::Chain(config)) => config.pruning,
+            (Steps::Whole, Config::Ring(config)) => config.pruning,
+            (Steps::Whole | Steps::Graph, _) => Pruning::On,
+            (Steps::Fair, _) => Pruning::Senders,
+            (Steps::CrashPoints(_), _) => Pruning::Off,
         }
     }
 }

@@ -6,7 +6,6 @@ use crate::checker::reduce::Pruning;
 use crate::checker::state::Internable;
 use crate::history::Recorder;
 use crate::ring::actor::{Model as RingModel, NodeActor};
-use crate::ring::traffic::Traffic;
 use crate::witness::world::Node;
 use crate::{chain, machine, ring};
 use chainring_model::chain::{Actor as ChainRole, Message as ChainMsg};
@@ -14,50 +13,35 @@ use chainring_model::coordinator::Msg::Accepted;
 use chainring_model::internal::{Mutable, Rule, mechanisms_without};
 use chainring_model::prune::Prune;
 use chainring_model::ring::{Message as RingMsg, Script};
-use chainring_model::{Mechanism, Without};
 use stateright::actor::Actor;
-
-/// The rule that a mutant lacks, or none for the real protocol.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Lack(pub Option<Rule>);
 
 /// A function that turns a model into the mutant that breaks a rule. It ignores the rules of other
 /// protocols.
 type Break<A, H> = fn(Checked<A, H>, Rule) -> Checked<A, H>;
 
-impl Lack {
-    /// Returns the argument of the actors' constructors.
-    pub fn mechanisms(self) -> Without {
-        mechanisms_without(self.0)
-    }
-
-    /// Builds a chain model with this defect.
-    pub fn chain(self, setup: &chain::Setup, pruning: Pruning) -> ChainModel {
-        self.apply(setup.node_model(self.mechanisms(), pruning), break_in_chain)
-    }
-
-    /// Builds a ring model with this defect.
-    pub fn ring(self, setup: &ring::Setup, traffic: Traffic, pruning: Pruning) -> RingModel {
-        self.apply(setup.node_model(traffic, self.mechanisms(), pruning), break_in_ring)
-    }
-
-    /// Makes a model's actors break the rule that this mutant lacks. Returns the model unchanged if
-    /// there is none, or if the actors were constructed without it.
-    pub fn apply<A, H>(self, model: Checked<A, H>, break_in: Break<A, H>) -> Checked<A, H>
-    where
-        A: Prune + Internable,
-        H: Recorder<A::Msg>,
-    {
-        match self.0.filter(|_| self.mechanisms().0.is_none()) {
-            Some(rule) => break_in(model, rule).checking_refinement(false),
-            None => model,
-        }
-    }
+/// Builds a chain model, or its mutant without the rule `lacks`.
+pub(crate) fn chain(lacks: Option<Rule>, config: &chain::Config, pruning: Pruning) -> ChainModel {
+    apply(lacks, config.node_model(mechanisms_without(lacks), pruning), break_in_chain)
 }
 
-impl From<Option<Mechanism>> for Lack {
-    fn from(mechanism: Option<Mechanism>) -> Self {
-        Lack(mechanism.map(Rule::from))
+/// Builds a ring model, or its mutant without the rule `lacks`.
+pub(crate) fn ring(lacks: Option<Rule>, config: &ring::Config, pruning: Pruning) -> RingModel {
+    apply(lacks, config.node_model(mechanisms_without(lacks), pruning), break_in_ring)
+}
+
+/// Makes a model's actors break the rule `lacks`, unless they were constructed without it.
+pub(super) fn apply<A, H>(
+    lacks: Option<Rule>,
+    model: Checked<A, H>,
+    break_in: Break<A, H>,
+) -> Checked<A, H>
+where
+    A: Prune + Internable,
+    H: Recorder<A::Msg>,
+{
+    match lacks.filter(|_| mechanisms_without(lacks).0.is_none()) {
+        Some(rule) => break_in(model, rule).checking_refinement(false),
+        None => model,
     }
 }
 

@@ -4,13 +4,12 @@ mod actors;
 mod ballots;
 mod batches;
 mod display;
-mod encoding;
-
-pub(crate) use encoding::WITH_STANDBY;
 
 use super::machine::stored;
 use super::reached::Reached;
+use super::traffic::Traffic;
 use super::world::{DEFAULT_RECENT, EPOCH};
+use crate::checker::reduce::Pruning;
 use crate::checker::schedule::OUTSIDE;
 use crate::history::History;
 use chainring_commands::internal::cold;
@@ -30,13 +29,13 @@ pub use self::{CrashTargets as Mortal, InitialRegister as Planted, WriteProgress
 const KEY_BEFORE: &str = "x0";
 
 /// A key that precedes [`KEY_BEFORE`] on the hash ring.
-const KEY_FIRST: &str = "a0";
+pub(crate) const KEY_FIRST: &str = "a0";
 
 /// A number of keys that exceeds what a node reads from its store in one scan.
 const CROWD: usize = 40;
 
 /// A client's operations and its gateway.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Client {
     /// The gateway's index. Clients that share a gateway use separate request slots.
     pub gateway: usize,
@@ -49,8 +48,8 @@ pub struct Client {
 /// The configuration of a ring model. Actor ids go to the nodes first, then to the gateways, then
 /// to the clients, and last to any actors that decide views. Views are decided either by an oracle
 /// that follows a fixed list, or by coordinators that react to reports.
-#[derive(Clone, Debug)]
-pub struct Setup {
+#[derive(Clone, Debug, PartialEq)]
+pub struct Config {
     /// The number of nodes.
     pub nodes: usize,
     /// The nodes in the initial ring.
@@ -60,9 +59,14 @@ pub struct Setup {
     pub plan: Vec<(Vec<usize>, Vec<usize>)>,
     /// The number of coordinators. They decide the views if there is no scripted `plan`.
     pub coordinators: usize,
-    /// The maximum number of view changes by coordinators. If `plan` is not empty, this is instead
-    /// the number of the view in which clients list keys, where 0 is the initial view.
+    /// Whether the last coordinator starts as a standby. If so, an operator asks to replace one
+    /// coordinator in each of the first four epochs of a walk, or the first one in any epoch of a
+    /// bounded model.
+    pub has_standby: bool,
+    /// The maximum number of view changes by coordinators.
     pub views: u64,
+    /// The view in which clients list keys: 0 for the initial one, or `n` for the `n`th of `plan`.
+    pub listed_view: u64,
     /// Failure reports that may arrive at any time, each a set of nodes.
     pub gone: Vec<Vec<usize>>,
     /// The node that an operator tells to leave, at any time.
@@ -72,6 +76,8 @@ pub struct Setup {
     pub stays: bool,
     /// Whether an operator force-removes the nodes in `gone`, at any time in the first view.
     pub reform: bool,
+    /// Whether that happens in the second view instead, after a joining replica has fetched data.
+    pub removes_during_move: bool,
     /// The coordinators configured to force-remove failed nodes that block a quorum, after any
     /// delay.
     pub gives_up: Vec<usize>,
@@ -83,14 +89,16 @@ pub struct Setup {
     pub attempts: u32,
     /// The highest ballot round, if bounded. Steps that would start a higher one are excluded.
     pub rounds: Option<u64>,
-    /// The total number of crashes, each followed by a recovery. `u8::MAX` selects a random walk:
-    /// crashes and timers are unbounded, and every disk is slow.
+    /// The total number of crashes, each followed by a recovery.
     pub crashes: u8,
+    /// Whether the system is one for random walks, which bound neither crashes nor timers.
+    pub is_unbounded: bool,
     /// The actors that may crash.
     pub mortal: CrashTargets,
-    /// Whether actors that may crash have slow disks, so that a crash loses unsynced writes. With
-    /// [`CrashTargets::All`] or [`CrashTargets::Whole`], all disks are slow throughout.
+    /// Whether actors that may crash have slow disks, so that a crash loses unsynced writes.
     pub syncs: bool,
+    /// Whether the syncs of every actor may be delayed, throughout the execution.
+    pub all_disks_slow: bool,
     /// The main key of the model. Its hash decides which token range is exercised.
     pub key: &'static str,
     /// The replication factor, if the ring has enough members.
@@ -98,12 +106,12 @@ pub struct Setup {
     /// The maximum number of token ranges that a joining replica fetches at a time.
     pub fetching: Option<usize>,
     /// Whether joining replicas fetch one register at a time. The ring then holds a second key,
-    /// before the main key or [after it](Setup::first_of_parts).
+    /// before the main key or [after it](Config::first_of_parts).
     pub parts: bool,
     /// The initial register of the extra key that `parts` adds, or `None` for a default value; see
-    /// [`Setup::behind`].
+    /// [`Config::behind`].
     pub before: Option<InitialRegister>,
-    /// Whether every node holds many other keys before the main key; see [`Setup::crowded`].
+    /// Whether every node holds many other keys before the main key; see [`Config::crowded`].
     pub crowded: bool,
     /// The initial registers of the main key, by node.
     pub planted: Vec<(usize, InitialRegister)>,
@@ -127,6 +135,14 @@ pub struct Setup {
     pub lossy: bool,
     /// The reachability goals, each of which some execution must reach.
     pub reached: Vec<Reached>,
+    /// Whether messages between a client and its gateway may be delayed.
+    pub slow_clients: bool,
+    /// Whether clients send groups.
+    pub(crate) traffic: Traffic,
+    /// Whether the features without a field of their own are on.
+    pub all_features: bool,
+    /// The state-space reductions of a search with atomic steps.
+    pub pruning: Pruning,
 }
 
 /// The initial state of a register on one node.
@@ -181,7 +197,7 @@ impl Client {
     }
 
     /// Turns each read into a listing of all keys, sent to every node at once. The field `views` of
-    /// a [`Setup`] selects the view in which the keys are listed.
+    /// a [`Setup`](super::Setup) selects the view in which the keys are listed.
     pub fn listing(self) -> Self {
         Client { lists: true, ..self }
     }
@@ -245,19 +261,22 @@ impl InitialRegister {
     }
 }
 
-impl Setup {
-    /// Creates a ring of three nodes in a stable view, without faults.
+impl Config {
+    /// Creates a ring of three nodes in a stable view, with groups and without faults.
     pub fn new(clients: impl IntoIterator<Item = Client>) -> Self {
-        Setup {
+        Config {
             nodes: 3,
             ring: vec![0, 1, 2],
             plan: Vec::new(),
             coordinators: 0,
+            has_standby: false,
             views: 0,
+            listed_view: 0,
             gone: Vec::new(),
             leaver: None,
             stays: false,
             reform: false,
+            removes_during_move: false,
             gives_up: Vec::new(),
             clients: clients.into_iter().collect(),
             recent: DEFAULT_RECENT,
@@ -265,7 +284,9 @@ impl Setup {
             rounds: None,
             crashes: 0,
             mortal: CrashTargets::All,
+            is_unbounded: false,
             syncs: false,
+            all_disks_slow: false,
             key: "x",
             replicas: 3,
             fetching: None,
@@ -281,6 +302,10 @@ impl Setup {
             deadlines: false,
             lossy: false,
             reached: vec![Reached::AllReturned],
+            slow_clients: false,
+            traffic: Traffic::Grouped,
+            all_features: false,
+            pruning: Pruning::On,
         }
     }
 
@@ -304,7 +329,8 @@ impl Setup {
 
     /// Sets the number of crashes and the actors that may crash.
     pub fn crashes(mut self, crashes: u8, mortal: CrashTargets) -> Self {
-        (self.crashes, self.mortal) = (crashes, mortal);
+        self.crashes = crashes;
+        self.mortal = mortal;
         self
     }
 
@@ -312,6 +338,16 @@ impl Setup {
     pub fn syncs(mut self) -> Self {
         self.syncs = true;
         self
+    }
+
+    /// Delays the disk syncs of all actors.
+    pub fn slow_disks_everywhere(self) -> Self {
+        Config { all_disks_slow: true, ..self.syncs() }
+    }
+
+    /// Switches groups and late refusals off.
+    pub fn without_groups(self) -> Self {
+        Config { traffic: Traffic::Single, ..self }
     }
 
     /// Sets the main key's initial register on these nodes.
@@ -326,7 +362,9 @@ impl Setup {
 
     /// Sets the main key, the replication factor, and the number of token ranges fetched at a time.
     pub fn spans(mut self, key: &'static str, replicas: u8, fetching: usize) -> Self {
-        (self.key, self.replicas, self.fetching) = (key, replicas, Some(fetching));
+        self.key = key;
+        self.replicas = replicas;
+        self.fetching = Some(fetching);
         for (of, _) in self.clients.iter_mut().flat_map(|client| &mut client.ops) {
             *of = ClientKey::from(key);
         }
@@ -339,8 +377,8 @@ impl Setup {
         self
     }
 
-    /// Works like [`Setup::parts`], but the main key is fetched first. A source node that lacks the
-    /// main key then reveals its absence before the fetch is complete.
+    /// Works like [`Config::parts`], but the main key is fetched first. A source node that lacks
+    /// the main key then reveals its absence before the fetch is complete.
     pub fn first_of_parts(mut self) -> Self {
         self.key = KEY_FIRST;
         self.parts()
@@ -370,7 +408,7 @@ impl Setup {
         self
     }
 
-    /// Returns the extra keys of [`Setup::crowded`], in ring order.
+    /// Returns the extra keys of [`Config::crowded`], in ring order.
     fn crowd(&self) -> Vec<ClientKey> {
         let count = if self.crowded { CROWD } else { 0 };
         let names = (0_u32..).map(|name| ClientKey::from(name.to_string().as_str()));
@@ -416,7 +454,7 @@ impl Setup {
 
     /// Uses two nodes instead of three: every quorum is both of them, and there are fewer messages.
     pub fn of_two(self) -> Self {
-        Setup { nodes: 2, ring: vec![0, 1], ..self }
+        Config { nodes: 2, ring: vec![0, 1], ..self }
     }
 
     /// Sets the number of nodes. Those outside the ring ask to join.
@@ -427,8 +465,19 @@ impl Setup {
 
     /// Sets the number of coordinators and the maximum number of view changes.
     pub fn views(mut self, coordinators: usize, views: u64) -> Self {
-        (self.coordinators, self.views) = (coordinators, views);
+        self.coordinators = coordinators;
+        self.views = views;
         self
+    }
+
+    /// Adds a standby to the coordinators.
+    pub fn with_standby(self) -> Self {
+        Config { coordinators: self.coordinators + 1, has_standby: true, ..self }
+    }
+
+    /// Lets clients list keys in the `n`th view of the plan.
+    pub fn listing_in(self, n: u64) -> Self {
+        Config { listed_view: n, ..self }
     }
 
     /// Adds a report, true or false, that these nodes have failed. It may arrive at any time.
@@ -455,6 +504,11 @@ impl Setup {
         self
     }
 
+    /// Lets an operator force-remove them once a joining replica has fetched data.
+    pub fn reform_during_move(self) -> Self {
+        Config { removes_during_move: true, ..self.reform() }
+    }
+
     /// Lets these coordinators force-remove failed nodes, at any time.
     pub fn gives_up(mut self, coordinators: impl IntoIterator<Item = usize>) -> Self {
         self.gives_up = coordinators.into_iter().collect();
@@ -467,9 +521,10 @@ impl Setup {
         self
     }
 
-    /// Returns whether this is the unbounded configuration of a random walk.
-    pub(crate) fn is_unbounded(&self) -> bool {
-        self.decoded().is_walk
+    /// Makes this a system for random walks, in which these actors crash as often as a run allows.
+    pub(super) fn unbounded(self, targets: CrashTargets) -> Self {
+        let config = self.crashes(u8::MAX, targets);
+        Config { is_unbounded: true, all_disks_slow: true, pruning: Pruning::Off, ..config }
     }
 
     pub(super) fn gateways(&self) -> usize {
@@ -492,13 +547,13 @@ impl Setup {
     /// Returns the initial view.
     pub(super) fn view(&self) -> View {
         let mut deciders = self.deciders();
-        deciders.truncate(deciders.len() - usize::from(self.decoded().has_standby));
+        deciders.truncate(deciders.len() - usize::from(self.has_standby));
         View::stable(EPOCH, self.ring(&self.ring)).decided_by(deciders)
     }
 
     /// Returns the view in which clients list keys.
     fn listed_view(&self) -> View {
-        let number = self.decoded().listed_view;
+        let number = self.listed_view;
         match self.plan.iter().take(number as usize).next_back() {
             Some((old, new)) => View::joint(EPOCH + number, self.ring(old), self.ring(new)),
             None => self.view(),
@@ -521,14 +576,14 @@ impl Setup {
             }
             if self.reform {
                 let lost = self.gone.iter().flatten().copied().map(Id::from).collect();
-                let epoch = EPOCH + u64::from(self.decoded().removes_during_move);
+                let epoch = EPOCH + u64::from(self.removes_during_move);
                 report(outside(self.gone.len()), Report::Reform { epoch, lost });
             }
-            let is_asked = self.is_unbounded() || dst == self.deciders()[0];
-            let epochs = if self.is_unbounded() { 4 } else { self.views as usize };
-            for number in (0..epochs).filter(|_| self.decoded().has_standby && is_asked) {
+            let is_asked = self.is_unbounded || dst == self.deciders()[0];
+            let epochs = if self.is_unbounded { 4 } else { self.views as usize };
+            for number in (0..epochs).filter(|_| self.has_standby && is_asked) {
                 let mut wanted = self.deciders();
-                wanted.remove(if self.is_unbounded() { number } else { 0 });
+                wanted.remove(if self.is_unbounded { number } else { 0 });
                 let epoch = EPOCH + number as u64;
                 if let Some(request) = View::request(epoch, wanted.into_iter().collect()) {
                     report(outside(self.gone.len() + 2 + number), request);

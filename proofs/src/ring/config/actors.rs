@@ -1,11 +1,10 @@
 //! Builds a model's actors. They are the production actors, with smaller limits and some features
 //! disabled.
 
-use super::{InitialRegister, KEY_BEFORE, Setup};
+use super::{Config, InitialRegister, KEY_BEFORE};
 use crate::ring::actor::Actor;
 use crate::ring::actor::NodeActor;
 use crate::ring::machine::OfRegister;
-use crate::ring::traffic::Traffic;
 use crate::ring::world::ProofStore;
 use chainring_model::Without;
 use chainring_model::coordinator::{self, Coordinator};
@@ -18,21 +17,15 @@ use chainring_model::store::Store;
 use stateright::actor::{Id, model_timeout};
 use std::time::Duration;
 
-impl Setup {
+impl Config {
     /// Enables every production feature. The nodes in `repairing` compare their registers with
     /// others.
     pub(crate) fn shipped(self, repairing: impl IntoIterator<Item = usize>) -> Self {
-        Setup { deadlines: true, ..self.riders().sweeps().repairs(repairing) }
+        Config { deadlines: true, all_features: true, ..self.riders().sweeps().repairs(repairing) }
     }
 
-    /// Returns whether all features that have a field are enabled.
-    pub(crate) fn is_shipped(&self) -> bool {
-        self.deadlines && self.riders && self.sweeps && self.repairs.is_some()
-    }
-
-    /// Returns the actor builder. Features that have no field in `Setup` are enabled only if all
-    /// other features are.
-    fn builder(&self, mechanisms: Without, traffic: Traffic) -> RingActors<Without> {
+    /// Returns the actor builder.
+    fn builder(&self, mechanisms: Without) -> RingActors<Without> {
         let timeouts = Timeouts {
             deadline: Some(Duration::ZERO),
             keep: Some(Duration::ZERO),
@@ -46,11 +39,11 @@ impl Setup {
             (Feature::Riders, self.riders),
             (Feature::Sweeps, self.sweeps),
             (Feature::Repairs, self.repairs.is_some()),
-            (Feature::Rewrites, self.is_shipped()),
-            (Feature::RejoinDelay, self.is_shipped()),
-            (Feature::Groups, traffic.has_groups()),
-            (Feature::LateRefusals, traffic.has_groups()),
-            (Feature::AwaitedPromises, self.is_shipped()),
+            (Feature::Rewrites, self.all_features),
+            (Feature::RejoinDelay, self.all_features),
+            (Feature::Groups, self.traffic.has_groups()),
+            (Feature::LateRefusals, self.traffic.has_groups()),
+            (Feature::AwaitedPromises, self.all_features),
         ];
         let all = RingActors::new(timeouts, self.recent, mechanisms);
         let all = all.attempts(self.attempts).at_level(GROUPS);
@@ -59,24 +52,24 @@ impl Setup {
     }
 
     /// Returns the production features that this configuration disables.
-    pub(crate) fn switched_off(&self, traffic: Traffic) -> Vec<Feature> {
-        self.builder(Without(None), traffic).switched_off()
+    pub(crate) fn switched_off(&self) -> Vec<Feature> {
+        self.builder(Without(None)).switched_off()
     }
 
     /// Builds the actors of a model, and their initial stores.
     pub(in crate::ring) fn node_actors(
         &self,
         mechanisms: Without,
-        traffic: Traffic,
     ) -> Vec<(Actor, Option<ProofStore>)> {
         let crash_together = self.processes().concat();
         let mortal = [self.mortal(), crash_together].concat();
         let of_role = |(id, (node, store)): (usize, _)| {
             let own = self.replica_beside(id);
             let may_crash = self.crashes > 0 && mortal.contains(&id.into());
+            let traffic = self.traffic;
             (Actor { node, pipeline: None, traffic, own, is_downgraded: false, may_crash }, store)
         };
-        self.roles(mechanisms, traffic).into_iter().enumerate().map(of_role).collect()
+        self.roles(mechanisms).into_iter().enumerate().map(of_role).collect()
     }
 
     /// Returns the replica in an actor's process. The gateways follow the nodes, and the nth of
@@ -86,12 +79,8 @@ impl Setup {
     }
 
     /// Builds the actor of each role, and its initial store.
-    pub(crate) fn roles(
-        &self,
-        mechanisms: Without,
-        traffic: Traffic,
-    ) -> Vec<(NodeActor, Option<ProofStore>)> {
-        let builder = self.builder(mechanisms, traffic);
+    pub(crate) fn roles(&self, mechanisms: Without) -> Vec<(NodeActor, Option<ProofStore>)> {
+        let builder = self.builder(mechanisms);
         let view = self.view();
         let gateway = |number: usize| Id::from(self.nodes + number);
         let script = |number: usize| Id::from(self.nodes + self.gateways() + number);

@@ -1,11 +1,11 @@
 //! Descriptions of chain configurations, as `chainring check -v` and reports print them.
 
-use super::{CrashTargets, Fault, Retention, Setup, Stored};
+use super::{Config, CrashTargets, Fault, Retention, Stored};
 use crate::history::spell;
 use chainring_model::chain::Reads;
 use std::fmt::{self, Display, Formatter};
 
-impl Display for Setup {
+impl Display for Config {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{} replica{}", self.replicas, plural(self.replicas))?;
         self.fmt_clients(f)?;
@@ -84,10 +84,10 @@ impl Display for Setup {
         if self.overtaken {
             f.write_str(", its Prepare delayed")?;
         }
-        if let removed @ [_, ..] = self.decoded().force_removed {
+        if let removed @ [_, ..] = &self.given_up[..] {
             write!(f, ", {removed:?} force-removed by an operator at any time")?;
         }
-        if let Some(leaver) = self.decoded().leaver {
+        if let Some(leaver) = self.leaver {
             write!(f, ", {leaver} told to leave and to join at any time")?;
         }
         if self.complaints {
@@ -113,7 +113,7 @@ fn plural(count: usize) -> &'static str {
     if count == 1 { "" } else { "s" }
 }
 
-impl Setup {
+impl Config {
     /// Describes the clients' operations.
     fn fmt_clients(&self, f: &mut Formatter<'_>) -> fmt::Result {
         for client in &self.clients {
@@ -141,7 +141,7 @@ impl Setup {
 
     /// Describes the crashes and disk faults.
     fn fmt_crashes(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self.decoded().faulty_disk {
+        match self.faulty_disk {
             Some((place, Fault::WentBack)) => write!(f, ", a rolled-back disk at replica {place}")?,
             Some((place, Fault::Differs)) => write!(f, ", diverged data at replica {place}")?,
             None => {}
@@ -160,12 +160,12 @@ impl Setup {
             CrashTargets::Whole => "a whole node",
         };
         let (crashes, s) = (self.crashes, if self.crashes == 1 { "" } else { "es" });
-        if self.is_unbounded() {
+        if self.is_unbounded {
             return write!(f, ", any number of crashes of {who}, slow disks everywhere");
         }
         let with = if self.disks_lost { "whose disk is lost" } else { "with recovery" };
         write!(f, ", {crashes} crash{s} of {who} {with}")?;
-        if self.decoded().all_disks_slow {
+        if self.all_disks_slow {
             f.write_str(", slow disks everywhere")?;
         } else if self.slow_council {
             f.write_str(", slow disks of coordinators")?;
@@ -182,11 +182,11 @@ impl Setup {
             return write!(f, ", {}", plan.description);
         }
         let (count, views) = (self.coordinators, self.views);
-        if self.is_unbounded() {
+        if self.is_unbounded {
             return write!(f, ", {count} coordinator{}, any number of view changes", plural(count));
         }
         let times = if self.impatient { ", and again while a proposal waits" } else { "" };
-        let who = match self.decoded().suspects {
+        let who = match self.suspects.as_deref() {
             None => "anyone".to_string(),
             Some([]) => "no member".to_string(),
             Some(some) => format!("{some:?}"),

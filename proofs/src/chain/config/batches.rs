@@ -3,7 +3,7 @@
 //! Replicas run the [simplified state machine](crate::machine). They notify a commit listener if
 //! any batch publishes a message, and in random walks.
 
-use super::{Client, Setup, Stored};
+use super::{Client, Config, Stored};
 use crate::chain::access::{SystemAccess, World, messages, replicas};
 use crate::chain::invariants::{
     changes_of_batches, executed_on_prefix, one_moment, scanned_learners, serializable,
@@ -26,7 +26,7 @@ impl Client {
     }
 }
 
-impl Setup {
+impl Config {
     /// Sends each operation as a [batch of a single command](single), and lets the coordinators
     /// follow the rules for changing their set.
     #[doc(hidden)]
@@ -73,7 +73,7 @@ impl Setup {
 
     /// Returns whether replicas send commit notices to a listener.
     pub(in crate::chain) fn has_listener(&self) -> bool {
-        self.has_command("publish") || self.is_unbounded() && self.has_batches()
+        self.has_command("publish") || self.is_unbounded && self.has_batches()
     }
 
     /// Adds the batch properties to `claims`, if any client sends a batch. *Strictly serializable*
@@ -86,7 +86,7 @@ impl Setup {
             return claims;
         }
         // A faulty disk is no prefix of the log.
-        claims.extend(self.decoded().faulty_disk.is_none().then(executed_on_prefix));
+        claims.extend(self.faulty_disk.is_none().then(executed_on_prefix));
         claims.extend(self.has_listener().then(told_committed));
         if !self.has_runs() {
             return claims;

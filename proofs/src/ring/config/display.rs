@@ -1,11 +1,11 @@
 //! Descriptions of ring configurations, as `chainring check -v` and reports print them.
 
-use super::{CrashTargets, InitialRegister, Setup, WriteProgress};
+use super::{Config, CrashTargets, InitialRegister, WriteProgress};
 use crate::history::spell;
 use crate::ring::world::DEFAULT_RECENT;
 use std::fmt::{self, Display, Formatter};
 
-impl Display for Setup {
+impl Display for Config {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{} nodes", self.nodes)?;
         if self.ring.len() < self.nodes {
@@ -31,8 +31,7 @@ impl Display for Setup {
         }
         if self.coordinators > 0 {
             let (count, views) = (self.coordinators, self.views);
-            let views =
-                if self.is_unbounded() { "any number of".into() } else { views.to_string() };
+            let views = if self.is_unbounded { "any number of".into() } else { views.to_string() };
             write!(f, ", {count} coordinators, {views} view changes")?;
         }
         for gone in &self.gone {
@@ -45,11 +44,11 @@ impl Display for Setup {
         if self.gives_up.iter().any(|place| *place < self.coordinators) {
             write!(f, ", coordinators {:?} may force-remove nodes", self.gives_up)?;
         }
-        if self.decoded().has_standby {
+        if self.has_standby {
             f.write_str(", coordinators replaced by a standby")?;
         }
         if self.reform {
-            let is_late = self.decoded().removes_during_move;
+            let is_late = self.removes_during_move;
             write!(
                 f,
                 ", an operator force-removes them {}",
@@ -101,7 +100,7 @@ impl Display for Setup {
     }
 }
 
-impl Setup {
+impl Config {
     fn fmt_crashes(&self, f: &mut Formatter<'_>) -> fmt::Result {
         if self.crashes > 0 {
             let who = match self.mortal {
@@ -111,11 +110,11 @@ impl Setup {
                 CrashTargets::Whole => "a whole node",
             };
             let (crashes, s) = (self.crashes, if self.crashes == 1 { "" } else { "es" });
-            match self.is_unbounded() {
+            match self.is_unbounded {
                 true => write!(f, ", any number of crashes of {who}")?,
                 false => write!(f, ", {crashes} crash{s} of {who} with recovery")?,
             }
-            if self.decoded().all_disks_slow {
+            if self.all_disks_slow {
                 f.write_str(", slow disks everywhere")?;
             } else if self.syncs {
                 f.write_str(", slow disks")?;
@@ -142,7 +141,7 @@ impl Setup {
                 write!(f, " and promised #{promised}")?;
             }
         }
-        if self.decoded().slow_clients {
+        if self.slow_clients {
             f.write_str(", slow clients")?;
         } else if let Some(node) = self.floored {
             write!(f, ", node {node} has purged another key")?;
