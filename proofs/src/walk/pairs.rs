@@ -6,9 +6,9 @@
 //! shows `w` if a random walk covered both, and is otherwise empty.
 
 use super::Protocol;
-use crate::catalogue::{self, Effort, Entry, Subject};
 use crate::checker::walk::Run;
 use crate::machine::single;
+use crate::models::{self, ActorSystem, Config, Effort};
 use crate::ring::traffic::Traffic;
 use crate::simulate::dice::SeededRng;
 use crate::{chain, ring};
@@ -39,24 +39,25 @@ fn features(all: &[Feature], off: &[Feature], signs: &[(Feature, &'static str)])
     all.iter().map(|feature| (feature.name(), !off.contains(feature), sign(feature))).collect()
 }
 
-fn of_chain(setup: &chain::Setup) -> Vec<Topic> {
-    let ops = || setup.clients.iter().flat_map(|client| client.lanes.iter().flatten());
+fn of_chain(config: &chain::Config) -> Vec<Topic> {
+    let ops = || config.clients.iter().flat_map(|client| client.lanes.iter().flatten());
     let signs = [
         (Feature::Deadlines, "Deadline"),
         (Feature::Retention, "Resumed"),
         (Feature::Probes, "CommitQuery"),
         (Feature::Backoff, "Resend"),
+        (Feature::ReadAhead, "ReadAhead"),
     ];
-    let mut topics = features(Feature::OF_CHAIN, &setup.switched_off(), &signs);
+    let mut topics = features(Feature::OF_CHAIN, &config.switched_off(), &signs);
     topics.extend([
-        ("batches", setup.has_batches(), None),
-        ("changeable set", setup.coordinators > 0 && setup.is_reconfigurable(), None),
-        ("three coordinators", setup.coordinators >= 3, Some("Accepted")),
-        ("three replicas", setup.replicas >= 3, None),
-        ("view change", setup.views > 0, Some("Install")),
-        ("crash", setup.crashes > 0, Some("crash")),
-        ("state transfer", setup.joiners > 0, Some("Rows")),
-        ("listing", setup.clients.iter().any(|client| client.lists.is_some()), Some("Scanned")),
+        ("batches", config.has_batches(), None),
+        ("changeable set", config.coordinators > 0 && config.is_reconfigurable(), None),
+        ("three coordinators", config.coordinators >= 3, Some("Accepted")),
+        ("three replicas", config.replicas >= 3, None),
+        ("view change", config.views > 0, Some("Install")),
+        ("crash", config.crashes > 0, Some("crash")),
+        ("state transfer", config.joiners > 0, Some("Rows")),
+        ("listing", config.clients.iter().any(|client| client.lists.is_some()), Some("Scanned")),
         ("several keys", keys(ops()) > 1, None),
         ("value over 256 B", longest(ops()) > 256, None),
         ("value over a part", longest(ops()) > 256 << 10, None),
@@ -64,8 +65,8 @@ fn of_chain(setup: &chain::Setup) -> Vec<Topic> {
     topics
 }
 
-fn of_ring(setup: &ring::Setup, traffic: Traffic) -> Vec<Topic> {
-    let ops = || setup.clients.iter().flat_map(|client| &client.ops);
+fn of_ring(config: &ring::Config) -> Vec<Topic> {
+    let ops = || config.clients.iter().flat_map(|client| &client.ops);
     let signs = [
         (Feature::Deadlines, "Deadline"),
         (Feature::Riders, "Outbid"),
@@ -73,27 +74,27 @@ fn of_ring(setup: &ring::Setup, traffic: Traffic) -> Vec<Topic> {
         (Feature::Repairs, "Copies"),
         (Feature::Groups, "AcceptKeys"),
     ];
-    let moves = !setup.plan.is_empty() || setup.coordinators > 0;
-    let mut topics = features(Feature::OF_RING, &setup.switched_off(traffic), &signs);
+    let moves = !config.plan.is_empty() || config.coordinators > 0;
+    let mut topics = features(Feature::OF_RING, &config.switched_off(), &signs);
     topics.extend([
-        ("batches", setup.has_batches(), None),
-        ("changeable set", setup.coordinators > 0 && setup.is_reconfigurable(), None),
-        ("three coordinators", setup.coordinators >= 3, Some("Drive")),
+        ("batches", config.has_batches(), None),
+        ("changeable set", config.coordinators > 0 && config.is_reconfigurable(), None),
+        ("three coordinators", config.coordinators >= 3, Some("Drive")),
         ("view change", moves, Some("Install")),
-        ("crash", setup.crashes > 0, Some("crash")),
+        ("crash", config.crashes > 0, Some("crash")),
         ("state transfer", moves, Some("Rows")),
-        ("listing", setup.clients.iter().any(|client| client.lists), Some("Scanned")),
-        ("several keys", keys(ops()) > 1 || setup.parts, None),
+        ("listing", config.clients.iter().any(|client| client.lists), Some("Scanned")),
+        ("several keys", keys(ops()) > 1 || config.parts, None),
         ("value over 4 KiB", longest(ops()) > 4096, None),
         ("value over a part", longest(ops()) > 256 << 10, None),
     ]);
     topics
 }
 
-fn topics(protocol: Protocol, entry: &Entry) -> Option<Vec<Topic>> {
-    match (protocol, &entry.subject) {
-        (Protocol::Chain, Subject::Chain(setup)) => Some(of_chain(setup)),
-        (Protocol::Ring, Subject::Ring(setup)) => Some(of_ring(setup, entry.traffic(setup))),
+fn topics(protocol: Protocol, entry: &ActorSystem) -> Option<Vec<Topic>> {
+    match (protocol, &entry.config) {
+        (Protocol::Chain, Config::Chain(config)) => Some(of_chain(config)),
+        (Protocol::Ring, Config::Ring(config)) => Some(of_ring(config)),
         _ => None,
     }
 }
@@ -103,13 +104,13 @@ type Planned = (Vec<Topic>, Box<dyn Fn() -> Run>);
 
 /// Returns the runs of a seed.
 fn runs(protocol: Protocol, seed: u64) -> Vec<Planned> {
-    let first = Box::new(move || protocol.run(seed, None.into()));
-    match protocol.subject(seed) {
-        Subject::Chain(setup) => vec![(of_chain(&setup), first)],
-        Subject::Ring(setup) => {
-            let [single, grouped] =
-                [Traffic::Single, Traffic::Grouped].map(|traffic| of_ring(&setup, traffic));
-            let second = move || ring::groups::walked(&setup, None).run(SeededRng::new(!seed));
+    let first = Box::new(move || protocol.run(seed, None));
+    match protocol.config(seed) {
+        Config::Chain(config) => vec![(of_chain(&config), first)],
+        Config::Ring(config) => {
+            let [single, grouped] = [Traffic::Single, Traffic::Grouped]
+                .map(|traffic| of_ring(&ring::Config { traffic, ..config.clone() }));
+            let second = move || ring::groups::walked(&config, None).run(SeededRng::new(!seed));
             vec![(single, first), (grouped, Box::new(second))]
         }
         _ => unreachable!("only chains and rings are walked"),
@@ -118,8 +119,10 @@ fn runs(protocol: Protocol, seed: u64) -> Vec<Planned> {
 
 /// Returns the coverage table, and the feature pairs that no model or walk covers.
 fn table(protocol: Protocol, seeds: u64) -> (String, Vec<[&'static str; 2]>) {
-    let models = catalogue::all().into_iter().filter(|entry| entry.effort == Effort::Default);
-    let models: Vec<_> = models.filter_map(|entry| topics(protocol, &entry)).collect();
+    let models = models::systems()
+        .iter()
+        .filter(|it| it.effort == Effort::Default && it.steps != models::Steps::Fair);
+    let models: Vec<_> = models.filter_map(|entry| topics(protocol, entry)).collect();
     let names: Vec<_> = models[0].iter().map(|(name, ..)| *name).collect();
     let pairs = || (0..names.len()).flat_map(|row| (0..row).map(move |column| (row, column)));
     let searched = |(row, column): (usize, usize)| {
@@ -161,7 +164,7 @@ fn every_pair_meets_in_a_model_or_in_a_walk() {
 #[test]
 fn the_default_set_has_each_protocol_with_every_feature() {
     for name in ["chain-shipped", "ring-shipped-join", "ring-shipped-crash"] {
-        let entry = catalogue::find(name).expect("a model");
+        let entry = models::find(name).expect("a model");
         assert_eq!((entry.effort, entry.switched_off()), (Effort::Default, Some(Vec::new())));
     }
 }
