@@ -5,7 +5,7 @@ mod cluster_mode;
 use crate::any_node::{ask, subscriber, with_long_deadline};
 use crate::batches::client::Client;
 use crate::harness::{
-    Cluster, Protocol, Stop, answer, chainring, eventually, run, start, start_cluster,
+    Cluster, Protocol, Setup, Stop, answer, chainring, eventually, run, start, start_cluster,
 };
 use chainring_commands::move_state::{ChainsStatus, Role};
 use std::path::Path;
@@ -469,4 +469,36 @@ fn a_check_says_what_it_has_seen_and_status_shows_it() {
     assert_eq!(cluster.chains().map.rules().len(), 3);
     cluster.begin_move(0, "1 2 -1 a 0 16383 SAFE 120000");
     eventually("status shows the move", || cluster.words().contains("from chain 1 to chain 2"));
+}
+
+#[test]
+fn moves_under_load_replay_as_steps_of_their_specification() {
+    let options = &["--nodes", "4", "--chains", "2"];
+    let mut cluster = Cluster::set_up(Setup { options, trace: true, ..Setup::default() });
+    cluster.until_newest_level();
+    let is_over = AtomicBool::new(false);
+    let writes = AtomicU64::new(0);
+    std::thread::scope(|scope| {
+        let _stop = Stop(&is_over);
+        scope.spawn(|| {
+            let mut client = Client::of(&cluster, 0);
+            for n in (0..).take_while(|_| !is_over.load(Relaxed)) {
+                client.ask(&format!("SET a:{} {n} PX {}", n % 20, 20 + n % 500));
+                client.ask(&format!("RPUSH a:list{} {n}", n % 3));
+                client.ask(&format!("DEL a:{}", n % 7));
+                client.ask("INCR a:hot");
+                writes.fetch_add(1, Relaxed);
+            }
+        });
+        eventually("there are keys", || writes.load(Relaxed) > 20);
+        for to in [2, 1] {
+            cluster.move_keys(to, "--prefix a:");
+        }
+    });
+    cluster.stop();
+    let files = [0, 1, 2, 3].map(|node| cluster.trace_file(node).display().to_string());
+    let out = run(&["replay", &files[0], &files[1], &files[2], &files[3]]);
+    let said = String::from_utf8_lossy(&out.stdout) + String::from_utf8_lossy(&out.stderr);
+    assert!(out.status.success() && said.contains("moves: 2 checked, with "), "{said}");
+    assert!(!said.contains("with 0 keys") && !said.contains("not checked, as"), "{said}");
 }

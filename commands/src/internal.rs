@@ -1,6 +1,7 @@
 //! What only Chainring's other crates need. Any release may change or remove it.
 
 pub mod cold;
+pub mod entry_rows;
 
 pub use crate::answer::refusal;
 pub use crate::entry::execute_limited;

@@ -17,6 +17,7 @@
 
 pub mod chain;
 pub mod coordinators;
+pub(crate) mod moves;
 mod ranks;
 pub mod ring;
 mod tally;

@@ -2,8 +2,9 @@
 
 use chainring::config;
 use chainring::node::trace::{self, ChainRole, Replayed, RingRole, Watcher};
+use chainring_model::chain::ActorState;
 use chainring_proofs::coverage::{self, Classified, Kind};
-use chainring_proofs::internal::map_ring;
+use chainring_proofs::internal::{CheckedMoves, MoveCheck, map_ring};
 use chainring_proofs::refinement::{Call, Event, Mapping, Tally};
 use chainring_proofs::walk::Protocol;
 use chainring_runtime::driver::{self, Step};
@@ -37,9 +38,21 @@ pub fn replay_with_coverage(files: &[PathBuf]) -> Result<(Replayed, Option<Tally
 }
 
 fn check(files: &[PathBuf]) -> Result<(Replayed, Found), String> {
-    let mut check = Check::default();
+    // A node that joined later is only in the later files. The replay reports an unreadable one.
+    let clusters = files.chunks(1).filter_map(|file| trace::cluster(file).ok());
+    let chains = clusters.flat_map(|it| it.nodes).map(|node| (node.id, node.chain)).collect();
+    let mut check = Check { chains, ..Check::default() };
     let replayed = trace::watch_roles(files, &mut check).map_err(|error| error.to_string())?;
-    check.found.failure.take().map_or(Ok((replayed, check.found)), Err)
+    if let Some(failure) = check.found.failure {
+        return Err(failure);
+    }
+    let moves = check.moves.check().map_err(|why| {
+        format!("a move does not follow its specification. Keep the traces, and report this as a bug.\n  {why}")
+    })?;
+    if moves != CheckedMoves::default() {
+        say!("{moves}");
+    }
+    Ok((replayed, check.found))
 }
 
 /// The actors of the traces, each with the id of its node.
@@ -48,6 +61,9 @@ struct Check {
     chain: HashMap<Id, (u32, ChainRole)>,
     ring: HashMap<Id, (u32, RingRole)>,
     found: Found,
+    /// The chain of each node.
+    chains: HashMap<u32, u32>,
+    moves: MoveCheck,
 }
 
 #[derive(Default)]
@@ -101,6 +117,14 @@ impl Watcher<ChainRole> for Check {
         self.found.check(&self.chain[&step.id], step, before, |call, steps| {
             chainring_proofs::internal::map_chain(call, Some(trace::CHAIN_MACHINE), steps)
         });
+        if let (ActorState::Replica(before), ActorState::Replica(after)) = (before, step.state)
+            && let Some(chain) = self.chains.get(&self.chain[&step.id].0)
+        {
+            let entries = before.window.from(before.committed + 1);
+            for (index, entry) in entries.take_while(|(index, _)| *index <= after.committed) {
+                self.moves.add(*chain, index, entry);
+            }
+        }
     }
 }
 

@@ -24,7 +24,7 @@ const ROW: u8 = 2;
 const SHARED: u8 = 3;
 
 #[derive(Clone, Copy)]
-pub(super) enum Item<'a> {
+pub(crate) enum Item<'a> {
     /// A key's main row, and with `is_whole` all its other rows.
     Key { db: u8, key: &'a [u8], is_whole: bool },
     /// One other row.
@@ -34,7 +34,7 @@ pub(super) enum Item<'a> {
 }
 
 /// A stored note.
-pub(super) struct Note(Bytes);
+pub(crate) struct Note(pub(crate) Bytes);
 
 impl Note {
     pub fn load(context: &mut Context, number: u64) -> Result<Note> {
