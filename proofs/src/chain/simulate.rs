@@ -19,6 +19,7 @@ use chainring_model::chain::{
 };
 use chainring_model::coordinator::Coordinator;
 use chainring_model::internal::{Keeps, Rule};
+use chainring_model::internal::{READS_AHEAD, shaped};
 use chainring_model::kv::{Key, Op, Outcome};
 use chainring_model::shipped::ChainActors;
 use stateright::actor::{Envelope, Id};
@@ -64,8 +65,10 @@ impl Simulated {
         let retained = rng.pick(&[0, 200, 1000, 100_000]);
         // Either a cluster file's defaults, or `min-copies = 1` without retention.
         let copies = if retained > 0 { 2 } else { 1 };
-        let builder =
-            ChainActors::new(timeouts, copies, retained, mechanisms).executing(machine::INTACT);
+        let builder = ChainActors::new(timeouts, copies, retained, mechanisms);
+        // No shaper paces a tail here, so it reads ahead only in the runs with the largest pages.
+        let level = if parts == 10 { READS_AHEAD } else { 1 };
+        let builder = shaped(builder, level).executing(machine::INTACT);
         let gateway = |number: usize| Id::from(REPLICAS + number);
         let script = |number: usize| Id::from(REPLICAS + GATEWAYS + number);
         let mut cast: Vec<(ProofActor, Option<ProofStore>)> = Vec::new();

@@ -16,8 +16,8 @@ use chainring_model::chain::msg::Invoke;
 use chainring_model::chain::{Actor, ActorState, Gateway, Key, Message, Nested, Reads};
 use chainring_model::chain::{Replica, Row, Timeouts, Timer, View};
 use chainring_model::coordinator::Coordinator;
-use chainring_model::internal::Mutable;
 use chainring_model::internal::{BusyPolicy, Rule};
+use chainring_model::internal::{Mutable, READS_AHEAD, shaped};
 use chainring_model::kv::{Op, OpId, Outcome};
 use chainring_model::{Without, shipped::ChainActors, store::MapStore};
 use stateright::actor::{Actor as _, Command, Id, Out};
@@ -152,7 +152,7 @@ struct System {
 impl System {
     fn new(timeouts: Timeouts, bound: Duration, without: Option<Rule>) -> Self {
         let view = View::new(1, vec![0.into(), 1.into()]).decided_by(vec![COORDINATOR.into()]);
-        let build = ChainActors::new(timeouts, 1, 0, Without(None));
+        let build = shaped(ChainActors::new(timeouts, 1, 0, Without(None)), READS_AHEAD);
         let [mut of_replica, mut of_gateway, disk] = [(); 3].map(|()| Disk::default());
         let mut of_coordinator = Nested(disk);
         Replica::init(&mut of_replica, view.clone());

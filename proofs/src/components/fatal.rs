@@ -1,8 +1,8 @@
 //! Models of [`chainring_model::fatal`], on a chain's replicas and gateway.
 //!
-//! A batch has three commands. The second takes long, and is either fatal to each node that
-//! executes it, or harmless. One replica may also crash for no reason. Each actor gets its messages
-//! in order, and a name reaches all nodes at once. Consensus on a view is one step.
+//! A batch has three commands, and the first two take long. The second is either fatal to each node
+//! that executes it, or harmless. One replica may also crash for no reason. Each actor gets its
+//! messages in order, and a name reaches all nodes at once. Consensus on a view is one step.
 
 mod names;
 
@@ -14,10 +14,11 @@ use chainring_model::chain::{Actor, ActorState, Gateway, Key, Message, Reads, Re
 use chainring_model::chain::{Timeouts, Timer, View};
 use chainring_model::coordinator::{self, msg::Install};
 use chainring_model::fatal::{Announcer, Named};
-use chainring_model::internal::Rule;
+use chainring_model::internal::{READS_AHEAD, Rule, shaped};
 use chainring_model::kv::{Batch, Effects, Op, OpId, Value};
 use chainring_model::machine::{Machine, Rows};
-use chainring_model::{Without, shipped::ChainActors, store::MapStore};
+use chainring_model::shipped::{ChainActors, Feature};
+use chainring_model::{Without, store::MapStore};
 use stateright::{Model, Property};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -28,8 +29,16 @@ const GATEWAY: usize = 3;
 const CLIENT: usize = 4;
 const COORDINATOR: usize = 5;
 
-const COMMANDS: [&str; 3] = ["first", "long", "last"];
-const LONG: u64 = 7;
+const COMMANDS: [&str; 3] = ["slow", "long", "last"];
+
+/// The names under which nodes announce the two long commands.
+const NAMES: [u64; 2] = [5, 7];
+
+/// The place of the command that may be fatal.
+const SUSPECT: usize = 1;
+
+/// Whether each of the long commands is refused.
+type Refused = [bool; 2];
 
 const ONE_NODE: &str = "a command kills at most one node";
 const BLAMED: &str = "a command is refused only if a node died during it";
@@ -38,7 +47,7 @@ pub(super) fn systems() -> [System; 3] {
     [
         System::new(
             "fatal-write",
-            "3 replicas; 1 batch of 3 writes, one of them long and perhaps fatal; 1 retry; \
+            "3 replicas; 1 batch of 3 writes, 2 of them long and 1 perhaps fatal; 1 retry; \
              1 other crash",
             |without| Chain { is_read: false, without },
             &[
@@ -48,7 +57,7 @@ pub(super) fn systems() -> [System; 3] {
         ),
         System::new(
             "fatal-read",
-            "3 replicas; 1 batch of 3 reads, one of them long and perhaps fatal; 1 retry; \
+            "3 replicas; 1 batch of 3 reads, 2 of them long and 1 perhaps fatal; 1 retry; \
              1 other crash",
             |without| Chain { is_read: true, without },
             &[("a read is refused beside a live node", Rule::ReadAwaitsSilence, BLAMED)],
@@ -59,9 +68,7 @@ pub(super) fn systems() -> [System; 3] {
 
 /// Answers each command with its name, and counts it as a key.
 #[derive(Debug)]
-struct Commands {
-    refuses: bool,
-}
+struct Commands(Refused);
 
 impl Machine for Commands {
     fn execute(&self, batch: &Batch, _: u64, rows: &dyn Rows) -> Effects {
@@ -70,7 +77,9 @@ impl Machine for Commands {
     }
 
     fn read(&self, run: &Value, _: usize, _: &dyn Rows) -> Value {
-        if self.refuses && *run == "long".into() { "ERR".into() } else { run.clone() }
+        let mut long = COMMANDS.iter().zip(self.0);
+        let is_refused = long.any(|(command, is_refused)| is_refused && *run == (*command).into());
+        if is_refused { "ERR".into() } else { run.clone() }
     }
 }
 
@@ -89,21 +98,29 @@ struct World {
     view: View,
     states: Vec<ActorState<Disk>>,
     inboxes: [VecDeque<Sent<Message>>; 4],
-    /// For each replica that executes the long command of its first message: what it says.
-    running: [Option<Announcer>; 3],
+    running: [Option<Running>; 3],
     named: Named,
     now: Duration,
     replies: Vec<Value>,
     may_retry: bool,
     may_crash: bool,
-    /// The number of replicas that have died during the command.
-    victims: u8,
+    /// The number of replicas that have died during each long command.
+    victims: [u8; 2],
+}
+
+/// A replica that executes a long command of its first message.
+#[derive(Clone, Debug, Hash)]
+struct Running {
+    /// The place of that command.
+    command: usize,
+    refused: Refused,
+    announcer: Announcer,
 }
 
 #[derive(Clone, Debug)]
 enum Action {
     Deliver(usize),
-    /// The long command ends, or kills its replica.
+    /// A long command ends, or kills its replica.
     End(usize),
     Crash(usize),
     Remove(usize),
@@ -127,45 +144,94 @@ impl World {
 
     /// Ends a replica. What it has sent and is not yet handled is lost.
     fn kill(&mut self, replica: usize) {
-        self.victims += u8::from(self.running[replica].take().is_some());
+        if let Some(Running { command, .. }) = self.running[replica].take() {
+            self.victims[command] += 1;
+        }
         (self.states[replica], self.inboxes[replica]) = (ActorState::Stopped, VecDeque::new());
         self.inboxes.iter_mut().for_each(|inbox| inbox.retain(|sent| sent.0 != replica));
     }
 }
 
 impl Chain {
-    fn actor(world: &World, id: usize, refuses: bool) -> Actor<Disk, Without> {
-        let build = ChainActors::new(Timeouts::default(), 1, 0, Without(None));
+    fn actor(world: &World, id: usize, refused: Refused) -> Actor<Disk, Without> {
+        let build = shaped(ChainActors::new(Timeouts::default(), 1, 0, Without(None)), READS_AHEAD);
+        // The model has no leases, and the last replica must answer too.
+        let build = build.without(Feature::LeaseWhenAlone);
         // A read goes to two live members only if the client's node is one of them.
         let nearest = (!world.is_fatal).then_some(0.into());
-        let machine =
-            if refuses { &Commands { refuses: true } } else { &Commands { refuses: false } };
+        let machine = match refused {
+            [false, false] => &Commands([false, false]),
+            [false, true] => &Commands([false, true]),
+            [true, false] => &Commands([true, false]),
+            [true, true] => &Commands([true, true]),
+        };
         match id {
             GATEWAY => Actor::Gateway(build.gateway(CLIENT.into(), nearest, world.view.clone())),
             _ => Actor::Replica(build.executing(machine).replica()),
         }
     }
 
-    fn handled(world: &World, id: usize, refuses: bool) -> Option<World> {
+    fn handled(world: &World, id: usize, refused: Refused) -> Option<World> {
         let mut next = world.clone();
         let msg = next.inboxes[id].pop_front()?;
-        let sent = steps::deliver(&Self::actor(world, id, refuses), &mut next.states[id], msg);
+        let sent = steps::deliver(&Self::actor(world, id, refused), &mut next.states[id], msg);
         next.send(sent);
         Some(next)
     }
 
-    fn announce(&self, world: &mut World, replica: usize, command: Option<u64>) {
-        let announcer = world.running[replica].as_mut();
-        if let Some(msg) =
-            announcer.and_then(|it| it.on_observation(command, world.now, self.without.into()))
-        {
+    /// Lets a replica that runs a command observe it, or that it has ended.
+    fn announce(&self, world: &mut World, replica: usize, has_ended: bool) {
+        let Some(Running { command, announcer, .. }) = &mut world.running[replica] else { return };
+        let name = (!has_ended).then_some(NAMES[*command]);
+        if let Some(msg) = announcer.on_observation(name, world.now, self.without.into()) {
             world.named.on_message(replica.into(), &msg, world.now);
         }
     }
 
     fn wait(&self, world: &mut World, time: Duration) {
         world.now += time;
-        (0..3).for_each(|replica| self.announce(world, replica, Some(LONG)));
+        (0..3).for_each(|replica| self.announce(world, replica, false));
+    }
+
+    /// Runs a command for long enough that it is named.
+    fn run(&self, world: &mut World, replica: usize, running: Running) {
+        world.running[replica] = Some(running);
+        self.announce(world, replica, false);
+        self.wait(world, INTERVAL);
+    }
+
+    /// Lets an actor handle its first message, up to the first long command that it executes.
+    fn deliver(&self, world: &World, id: usize) -> Option<World> {
+        let fatal = world.named.refused(id.into(), self.is_read, world.now, self.without.into());
+        let refused = NAMES.map(|name| fatal.contains(&name));
+        let without_long = Self::handled(world, id, [true; 2])?;
+        let with_long = Self::handled(world, id, refused)?;
+        // The step executes a long command if the machine makes a difference to it.
+        let differs =
+            with_long.states != without_long.states || with_long.inboxes != without_long.inboxes;
+        if !differs || !matches!(world.inboxes[id][0].2, Message::Request(_)) {
+            return Some(with_long);
+        }
+        let command = refused.iter().position(|is_refused| !is_refused)?;
+        let mut next = world.clone();
+        self.run(&mut next, id, Running { command, refused, announcer: Announcer::default() });
+        Some(next)
+    }
+
+    /// Ends a replica's long command, and goes on to the next one or to the end of the step.
+    fn end(&self, world: &World, replica: usize) -> Option<World> {
+        let running = world.running[replica].clone()?;
+        let mut next = world.clone();
+        if running.command == SUSPECT && world.is_fatal {
+            next.kill(replica);
+        } else if running.command < SUSPECT && !running.refused[SUSPECT] {
+            self.run(&mut next, replica, Running { command: SUSPECT, ..running });
+        } else {
+            next = Self::handled(world, replica, running.refused)?;
+            self.announce(&mut next, replica, true);
+            next.running[replica] = None;
+        }
+        Some(next)
     }
 }
 
@@ -197,7 +263,7 @@ impl Model for Chain {
                     GATEWAY => Gateway::init(&mut disk),
                     _ => Replica::init(&mut disk, world.view.clone()),
                 }
-                world.states.push(steps::start(&Self::actor(&world, id, false), id, disk));
+                world.states.push(steps::start(&Self::actor(&world, id, [false; 2]), id, disk));
             }
             let runs = COMMANDS.map(Value::from).into();
             let batch =
@@ -235,30 +301,8 @@ impl Model for Chain {
     fn next_state(&self, world: &World, action: Action) -> Option<World> {
         let mut next = world.clone();
         match action {
-            Action::Deliver(id) => {
-                let refused = Self::handled(world, id, true)?;
-                let fatal =
-                    world.named.refused(id.into(), self.is_read, world.now, self.without.into());
-                let is_request = matches!(world.inboxes[id][0].2, Message::Request(_));
-                // The step executes the batch if the machine makes a difference to it.
-                let differs =
-                    |it: World| it.states != refused.states || it.inboxes != refused.inboxes;
-                if !is_request
-                    || fatal.contains(&LONG)
-                    || !differs(Self::handled(world, id, false)?)
-                {
-                    return Some(refused);
-                }
-                next.running[id] = Some(Announcer::default());
-                self.announce(&mut next, id, Some(LONG));
-                self.wait(&mut next, INTERVAL);
-            }
-            Action::End(replica) if world.is_fatal => next.kill(replica),
-            Action::End(replica) => {
-                next = Self::handled(world, replica, false)?;
-                self.announce(&mut next, replica, None);
-                next.running[replica] = None;
-            }
+            Action::Deliver(id) => return self.deliver(world, id),
+            Action::End(replica) => return self.end(world, replica),
             Action::Crash(replica) => {
                 next.kill(replica);
                 next.may_crash = false;
@@ -272,7 +316,7 @@ impl Model for Chain {
                 next.send((0..=GATEWAY).map(|id| (COORDINATOR, id, install.clone())).collect());
             }
             Action::Retry => {
-                let gateway = Self::actor(world, GATEWAY, false);
+                let gateway = Self::actor(world, GATEWAY, [false; 2]);
                 let sent =
                     steps::fire(&gateway, &mut next.states[GATEWAY], GATEWAY, &Timer::Retry(0));
                 next.send(sent);
@@ -285,8 +329,11 @@ impl Model for Chain {
     fn properties(&self) -> Vec<Property<Self>> {
         let (always, sometimes) = (Property::<Self>::always, Property::<Self>::sometimes);
         vec![
-            always(ONE_NODE, |_, it| it.victims <= 1),
-            always(BLAMED, |_, it| executed(&it.replies) != 2 || it.victims > 0),
+            always(ONE_NODE, |_, it| it.victims[SUSPECT] <= 1),
+            always(BLAMED, |_, it| {
+                let mut long = it.replies.iter().zip(it.victims);
+                long.all(|(reply, victims)| *reply != "ERR".into() || victims > 0)
+            }),
             always("exactly the answered commands take effect", |_, it| {
                 it.replies.is_empty()
                     || it.states.iter().all(|state| match state {
@@ -297,7 +344,10 @@ impl Model for Chain {
                     })
             }),
             sometimes("the others are answered", |_, it| {
-                it.replies == ["first", "ERR", "last"].map(Value::from)
+                it.replies == ["slow", "ERR", "last"].map(Value::from)
+            }),
+            sometimes("two commands are refused", |_, it| {
+                it.replies == ["ERR", "ERR", "last"].map(Value::from)
             }),
             sometimes("a failover goes unnoticed", |_, it| {
                 executed(&it.replies) == 3 && it.view.epoch > 1

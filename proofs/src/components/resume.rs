@@ -1,6 +1,6 @@
 //! A model of a learner that resumes at a new tail, with rows that are ahead of its commit index.
 //!
-//! The old tail has committed three writes of one key. It has sent the learner the first one's
+//! The old tail has committed three writes of two keys. It has sent the learner the first one's
 //! change, as of after the third, and has then died with the head. The new tail has all three in
 //! its log, and knows only of the first that it is committed. Its messages and the learner's are
 //! reordered and sent again. Both install each view in one step.
@@ -30,6 +30,7 @@ const GATEWAY: usize = 4;
 const COORDINATOR: usize = 5;
 
 const WRITES: u64 = 3;
+const KEYS: [&str; 2] = ["x", "y"];
 
 const SAME: &str = "a resumed learner ends with the old tail's data";
 const REPLIES: &str = "a resumed learner repeats the old tail's replies";
@@ -37,8 +38,8 @@ const REPLIES: &str = "a resumed learner repeats the old tail's replies";
 pub(super) fn system() -> System {
     System::new(
         "resume",
-        "a learner with newer rows resumes at a tail in doubt; 3 writes, as batches or single \
-         operations; 2 view changes",
+        "a learner with newer rows resumes at a tail in doubt; 3 writes of 2 keys, as batches or \
+         single operations; 2 view changes",
         |always: Option<()>| Resuming { always_resumes: always.is_some() },
         &[("a learner resumes before single operations in doubt", (), SAME)],
     )
@@ -55,7 +56,7 @@ struct World {
     is_ready: bool,
     has_copied_all: bool,
     /// What the old tail has stored and replied.
-    expected: (Option<Row>, VecSet<Message>),
+    expected: ([Option<Row>; 2], VecSet<Message>),
     has_wrong_reply: bool,
 }
 
@@ -85,8 +86,8 @@ fn replica(state: &ActorState<Disk>) -> &replica::State<Disk> {
     state
 }
 
-fn row(state: &ActorState<Disk>) -> Option<Row> {
-    replica(state).store.get(&Key::Data("x".into()))
+fn rows(state: &ActorState<Disk>) -> [Option<Row>; 2] {
+    KEYS.map(|key| replica(state).store.get(&Key::Data(key.into())))
 }
 
 /// Lets a replica handle a message and sync. Returns what it sends to others.
@@ -99,8 +100,10 @@ fn handle(
     sent.flat_map(|it| if it.0 == it.1 { handle(actor, state, it) } else { vec![it] }).collect()
 }
 
-fn request(seq: u64, (op, is_batch): (Op, bool)) -> Message {
-    let (mut key, mut op) = ("x".into(), op);
+/// Returns the request to increment a key.
+fn request(seq: u64, (key, is_batch): (&str, bool)) -> Message {
+    let mut key = key.into();
+    let mut op = Op::Increment(1);
     if is_batch {
         single::convert_for_chain(&mut key, &mut op);
     }
@@ -109,7 +112,7 @@ fn request(seq: u64, (op, is_batch): (Op, bool)) -> Message {
 }
 
 impl Resuming {
-    fn start(&self, writes: [(Op, bool); WRITES as usize]) -> World {
+    fn start(&self, writes: [(&str, bool); WRITES as usize]) -> World {
         let (mut empty, mut replies, mut disks) = (Disk::default(), VecSet::new(), Vec::new());
         Replica::init(&mut empty, view(1, &[OLD_TAIL], true));
         let mut old = steps::start(&actor(1), OLD_TAIL, empty.clone());
@@ -134,7 +137,7 @@ impl Resuming {
         disk.put(Key::View, Row::View(view(1, &[HEAD, TAIL, OLD_TAIL], true)));
         let states = [steps::start(&actor(2), TAIL, disk), learner];
         let (network, is_ready, has_copied_all, has_wrong_reply) = Default::default();
-        let expected = (row(&old), replies);
+        let expected = (rows(&old), replies);
         let mut world =
             World { states, network, is_ready, has_copied_all, expected, has_wrong_reply };
         self.install(&mut world, &view(2, &[HEAD, TAIL], true));
@@ -187,9 +190,12 @@ impl Model for Resuming {
     type Action = Action;
 
     fn init_states(&self) -> Vec<World> {
-        // Each bit of `kinds` says whether one of the writes is a batch.
-        let writes = |kinds: u8| [0, 1, 2].map(|bit| (Op::Increment(1), kinds >> bit & 1 == 1));
-        (0..1 << WRITES).map(|kinds| self.start(writes(kinds))).collect()
+        // Each write has a bit for its key, and one that says whether it is a batch. The first one
+        // always writes the first key.
+        let bit = |bits: usize, write: usize| bits >> write & 1;
+        let writes = |keys, kinds| [0, 1, 2].map(|it| (KEYS[bit(keys, it)], bit(kinds, it) == 1));
+        let with_keys = |keys| (0..1 << WRITES).map(move |kinds| self.start(writes(keys, kinds)));
+        (0..1 << WRITES).step_by(2).flat_map(with_keys).collect()
     }
 
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
@@ -240,11 +246,16 @@ impl Model for Resuming {
     fn properties(&self) -> Vec<Property<Self>> {
         let (always, sometimes) = (Property::<Self>::always, Property::<Self>::sometimes);
         vec![
-            always(SAME, |_, it| !it.has_ended() || row(&it.states[LEARNER]) == it.expected.0),
+            always(SAME, |_, it| !it.has_ended() || rows(&it.states[LEARNER]) == it.expected.0),
             always(REPLIES, |_, it| !it.has_wrong_reply),
             sometimes("the learner's row is ahead of its commit index", |_, it| {
                 let learner = &it.states[LEARNER];
-                replica(learner).committed == 1 && row(learner) == it.expected.0
+                replica(learner).committed == 1 && rows(learner) == it.expected.0
+            }),
+            sometimes("one of its rows is ahead, and the other is behind", |_, it| {
+                let [ahead, behind] = rows(&it.states[LEARNER]);
+                let is_ahead = matches!(ahead, Some(Row::Data { index: WRITES, .. }));
+                is_ahead && behind != it.expected.0[1]
             }),
             sometimes("the learner resumes and commits all", |_, it| {
                 it.has_ended() && !it.has_copied_all

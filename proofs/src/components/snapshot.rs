@@ -13,6 +13,7 @@ use chainring_model::chain::snapshot::{BeforeWrite, Received, has_committed_rows
 use chainring_model::chain::{Actor, ActorState, Cursor, Key, Message, Reads, Replica};
 use chainring_model::chain::{Row, Timeouts, Timer, Transfer, View, replica};
 use chainring_model::coordinator::{self, msg::Install, msg::Lease};
+use chainring_model::internal::{READS_AHEAD, shaped};
 use chainring_model::kv::{Op, OpId};
 use chainring_model::shipped::{ChainActors, Feature};
 use chainring_model::store::{MapStore, Store};
@@ -90,7 +91,8 @@ enum Action {
 }
 
 fn actor() -> Actor<Disk, Without> {
-    let build = ChainActors::new(Timeouts::default(), 1, 1 << 20, Without(None));
+    let build =
+        shaped(ChainActors::new(Timeouts::default(), 1, 1 << 20, Without(None)), READS_AHEAD);
     Actor::Replica(build.without(Feature::Probes).replica().parts(1))
 }
 
