@@ -145,7 +145,9 @@ where
                 (run.is_finished, left) = (true, left.min(AFTERMATH));
             }
         }
-        (Run { steps: moves.len(), kinds: chance.kinds(), ..run }, moves, live)
+        let mut kinds = chance.kinds();
+        kinds.extend(live.own.iter().map(|msg| kind(msg)));
+        (Run { steps: moves.len(), kinds, ..run }, moves, live)
     }
 }
 

@@ -14,6 +14,7 @@ use chainring_model::release::uncovered;
 use stateright::actor::{Actor, Command, Envelope, Id, Out, is_no_op, is_no_op_with_timer};
 use std::borrow::Cow;
 use std::collections::VecDeque;
+use std::mem::discriminant;
 
 /// Identifies one kind of message from `src` to `dst`, or one kind of timer of a single actor.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
@@ -63,6 +64,8 @@ pub(crate) struct Live<A: Internable> {
     pub(super) broken: Option<&'static str>,
     /// The in-process messages, which are delivered before the current move ends.
     local: Vec<Envelope<A::Msg>>,
+    /// The messages that actors have sent to themselves with an effect, one of each variant.
+    pub(super) own: Vec<A::Msg>,
 }
 
 impl<A: Internable> Live<A> {
@@ -117,6 +120,7 @@ where
             is_progress: true,
             broken: None,
             local: Vec::new(),
+            own: Vec::new(),
         };
         ids().rev().for_each(|id| self.start_actor(&mut live, id));
         self.deliver_local(&mut live);
@@ -315,8 +319,10 @@ where
             };
             let Some(first) = places.min_by_key(order) else { return };
             let envelope = live.local.swap_remove(first);
-            if !live.down[usize::from(envelope.dst)] {
-                self.hear(live, &envelope);
+            let is_heard = !live.down[usize::from(envelope.dst)] && self.hear(live, &envelope);
+            let is_new = |msg| live.own.iter().all(|own| discriminant(own) != discriminant(msg));
+            if is_heard && envelope.src == envelope.dst && is_new(&envelope.msg) {
+                live.own.push(envelope.msg);
             }
         }
     }
