@@ -18,7 +18,7 @@ use super::file::{Header, JournalFile, RECORD_HEADER, Record};
 use super::part::{Found, omitted};
 use super::{JournalOptions, StoreState};
 use crate::disk::DiskError;
-use crate::filesystem::{overwrite_in_place, sync_dir_and_parent};
+use crate::filesystem::{overwrite_in_place, sync_dir_and_ancestors};
 use crate::store::{Identity, LmdbDisk, LmdbStore, NewestFile};
 
 /// Names of the two journal files, which hold the odd and the even generation numbers respectively.
@@ -187,7 +187,7 @@ where
         }
         make(dir, &identities, options)?;
     }
-    sync_dir_and_parent(dir)?;
+    sync_dir_and_ancestors(dir)?;
     let (mut older, mut newer) = open(dir)?;
     let journal = newer.header.journal;
     check_journal_id(&stores, journal, dir)?;

@@ -46,7 +46,7 @@ use super::pages::{self, ABOUT, Depth, Fault, FileInfo, RECORD, ROWS, Scrub, Unf
 use super::rows::{open, row_crc};
 use super::{LmdbStore, Position, decode_key, decode_row};
 use crate::disk::{Disk, DiskError};
-use crate::filesystem::{self, Kind, overwrite_in_place, sync_dir_and_parent};
+use crate::filesystem::{self, Kind, overwrite_in_place, sync_dir_and_ancestors};
 use write::apply;
 pub(crate) use write::{SliceLimit, UNSLICED};
 
@@ -241,7 +241,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         NewestFile::make(dir, id, FIRST_COMMIT)?;
         move_to(&made, &path)?;
         fs::remove_dir_all(&unfinished).map_err(|why| DiskError::io("remove", &unfinished, why))?;
-        sync_dir_and_parent(dir)?;
+        sync_dir_and_ancestors(dir)?;
         Ok(id)
     }
 
@@ -275,7 +275,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         if let Err(why) = compact::discard_copy(dir) {
             tracing::warn!("an unfinished copy of the store may still take disk space: {why}");
         }
-        sync_dir_and_parent(dir)?;
+        sync_dir_and_ancestors(dir)?;
         let newest = NewestFile::open(dir, seen.identity, seen.commit)?;
         let env = environment(dir, None).map_err(|why| match why {
             DiskError::Engine { source, .. } => damaged(&path, format!("LMDB says: {source}")),
