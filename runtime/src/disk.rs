@@ -40,8 +40,8 @@ pub trait Disk: Send + 'static {
 
     /// Does periodic maintenance. An error stops the actor, as for [`commit`](Self::commit).
     ///
-    /// Called from the disk thread about twice a second, whether there is something to commit or
-    /// not.
+    /// Called once before the actor starts, and then from the disk thread about twice a second,
+    /// whether there is something to commit or not.
     fn tend(&mut self) -> Result<(), DiskError> {
         Ok(())
     }

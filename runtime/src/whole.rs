@@ -52,7 +52,7 @@ pub struct WholeDisk<T> {
     is_renamed: bool,
     /// Whether a save needs the lock, which this handle does not have yet.
     needs_lock: bool,
-    _lock: Option<Lock>,
+    locks: Vec<Lock>,
     /// The checksum of the value that was loaded last.
     loaded: Option<u32>,
     value: PhantomData<fn() -> T>,
@@ -104,7 +104,7 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
             buffer: Vec::new(),
             is_renamed: false,
             needs_lock: false,
-            _lock: None,
+            locks: Vec::new(),
             loaded: None,
             value: PhantomData,
         }
@@ -116,29 +116,39 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
         if !self.needs_lock {
             return Ok(());
         }
-        let refusal =
-            |what: &str| DiskError::Foreign { path: self.path.clone(), what: what.into() };
-        let path = self.beside(".lock");
-        let Some(lock) = Lock::take(&path).map_err(|e| DiskError::io("lock", &path, e))? else {
-            return Err(refusal(
-                "another process has it open, and only one may. Stop that process first",
-            ));
-        };
+        let lock = self.lock_for(&self.path)?;
         if lock.is_first && self.loaded.is_some() && self.loaded != Some(self.read()?.1) {
-            return Err(refusal(
-                "another process has saved to it since it was loaded. Start again",
-            ));
+            return Err(
+                self.refusal("another process has saved to it since it was loaded. Start again")
+            );
         }
-        self._lock = Some(lock);
+        let target = fs::canonicalize(&self.path).ok().filter(|_| self.path.is_symlink());
+        match target.map(|target| self.lock_for(&target)).transpose() {
+            // A save replaces a link, whose target may thus be on a read-only disk.
+            Err(DiskError::Io { .. }) => {}
+            of_target => self.locks.extend(of_target?),
+        }
+        self.locks.push(lock);
         self.needs_lock = false;
         Ok(())
     }
 
+    /// Takes the lock that belongs to one name of the store.
+    fn lock_for(&self, name: &Path) -> Result<Lock, DiskError> {
+        let path = with_suffix(name, ".lock");
+        let lock = Lock::take(&path).map_err(|e| DiskError::io("lock", &path, e))?;
+        lock.ok_or_else(|| {
+            self.refusal("another process has it open, and only one may. Stop that process first")
+        })
+    }
+
+    fn refusal(&self, what: &str) -> DiskError {
+        DiskError::Foreign { path: self.path.clone(), what: what.into() }
+    }
+
     /// Returns the store's path with a suffix.
     fn beside(&self, suffix: &str) -> PathBuf {
-        let mut path = self.path.clone().into_os_string();
-        path.push(suffix);
-        path.into()
+        with_suffix(&self.path, suffix)
     }
 
     /// Returns the value and its checksum.
@@ -247,6 +257,12 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
             .and_then(|directory| directory.sync_all())
             .map_err(|e| DiskError::io("sync", directory, e))
     }
+}
+
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut path = path.as_os_str().to_owned();
+    path.push(suffix);
+    path.into()
 }
 
 /// Atomically swaps two files' names. Falls back to a plain rename if swapping is unsupported, or
@@ -375,6 +391,20 @@ mod tests {
         disk.tend().unwrap();
         assert!(disk.commit(vec![]).unwrap_err().to_string().contains("store.lock"));
         assert_eq!(disk.load().unwrap(), Some(value()));
+    }
+
+    #[test]
+    fn a_symbolic_link_needs_the_lock_of_its_target_and_its_own() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, link) = (dir.path().join("store"), dir.path().join("link"));
+        let target = WholeDisk::<Value>::init(&path).unwrap();
+        std::os::unix::fs::symlink(&path, &link).unwrap();
+        let mut linked = WholeDisk::<Value>::open(&link).unwrap();
+        let other = lock_elsewhere(&target);
+        assert!(linked.commit(value()).unwrap_err().to_string().contains("has it open"));
+        other.unwrap().unlock().unwrap();
+        linked.commit(value()).unwrap();
+        assert!(lock_elsewhere(&target).is_none() && lock_elsewhere(&linked).is_none());
     }
 
     #[test]

@@ -8,6 +8,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use rustix::io::Errno;
+
 /// A file's device and inode.
 type FileId = (u64, u64);
 
@@ -27,9 +29,15 @@ fn locked() -> MutexGuard<'static, Locked> {
     LOCKED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Opens or creates a lock file.
+/// Opens or creates a lock file. Only a network file system needs it to be writable.
 pub(super) fn open(path: &Path) -> io::Result<File> {
-    OpenOptions::new().write(true).create(true).truncate(false).open(path)
+    let writable = OpenOptions::new().write(true).create(true).truncate(false).open(path);
+    writable.or_else(|why| File::open(path).ok().filter(|_| path.is_file()).ok_or(why))
+}
+
+/// Returns whether an error says that the file system has no locks.
+fn is_unsupported(why: &io::Error) -> bool {
+    why.kind() == io::ErrorKind::Unsupported || Errno::from_io_error(why) == Some(Errno::NOLCK)
 }
 
 impl Lock {
@@ -43,9 +51,7 @@ impl Lock {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => match file.try_lock() {
                 Err(TryLockError::WouldBlock) => return Ok(None),
-                Err(TryLockError::Error(e)) if e.kind() != io::ErrorKind::Unsupported => {
-                    return Err(e);
-                }
+                Err(TryLockError::Error(why)) if !is_unsupported(&why) => return Err(why),
                 // A file system without locks is used without them.
                 Ok(()) | Err(TryLockError::Error(_)) => new.insert((file, 0)),
             },
