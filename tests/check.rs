@@ -327,6 +327,8 @@ fn each_mutant_of_a_component_is_caught() {
     let text = said(&["check", "--mutant", "a blocking pop has a deadline"], 0);
     assert!(text.contains("a popped job reaches its client") && text.contains("passes"), "{text}");
     assert!(text.contains(" draw connection-pop --mutant "), "{text}");
+    // A release had this mutant in this model.
+    said(&["check", "busy-timers", "--mutant", "a cut member's heartbeats are answered"], 0);
     for wrong in [&["--bounds"][..], &["--liveness"], &["--mutant", "no lease wait"]] {
         said(&[&["check", "connection"], wrong].concat(), 1);
     }

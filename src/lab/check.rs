@@ -178,7 +178,8 @@ fn check_component_mutant(args: &CheckArgs, mutant: &Mutant) -> Result<ExitCode,
     let has_file = !args.from.files.is_empty() || args.script.is_some();
     let models = select(args, Effort::Partial)?;
     let has_others = !args.models.is_empty() && models.iter().any(|it| it.actors().is_some());
-    if has_mode || has_file || has_others || models.iter().all(|it| it.name() != mutant.model()) {
+    let has_it = |model: &str| model == mutant.model() || variant::has_moved(mutant.name(), model);
+    if has_mode || has_file || has_others || !models.iter().any(|it| has_it(it.name())) {
         let name = mutant.name();
         return Err(format!(
             "`{name}` runs only in `{}`: leave out the other arguments",

@@ -2,7 +2,7 @@
 
 use crate::cli::me;
 use crate::lab::spec;
-use crate::lab::variant::is_spelled;
+use crate::lab::variant::{has_moved, is_spelled};
 use chainring_proofs::checker::plain::{PlainModel, Run};
 use chainring_proofs::checker::run::Finding;
 use chainring_proofs::components::{self, System};
@@ -52,6 +52,7 @@ impl Plain {
             (own, typed) => own.is_none() && typed.is_none(),
         };
         let caught = all.iter().find(is_mutant).filter(|_| mutant.is_some());
+        let model = model.filter(|model| !mutant.is_some_and(|it| has_moved(it, model)));
         let Some(model) = model else { return Ok(caught.cloned()) };
         let own: Vec<_> = all.iter().filter(|it| it.name == model).collect();
         if let Some(found) = own.iter().copied().find(is_mutant) {

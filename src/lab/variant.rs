@@ -10,6 +10,11 @@ pub fn is_spelled(name: &str, typed: &str) -> bool {
     name.replace(' ', "-") == typed.replace(' ', "-")
 }
 
+/// Returns whether a release had this mutant in this model, although another model has it now.
+pub fn has_moved(mutant: &str, model: &str) -> bool {
+    model == "busy-timers" && is_spelled("a cut member's heartbeats are answered", mutant)
+}
+
 /// The mutant of this name.
 pub fn mutant(name: &str) -> Result<AnyMutant, String> {
     let known = AnyMutant::names().find(|known| is_spelled(known, name));
