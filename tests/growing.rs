@@ -501,4 +501,7 @@ fn moves_under_load_replay_as_steps_of_their_specification() {
     let said = String::from_utf8_lossy(&out.stdout) + String::from_utf8_lossy(&out.stderr);
     assert!(out.status.success() && said.contains("moves: 2 checked, with "), "{said}");
     assert!(!said.contains("with 0 keys") && !said.contains("not checked, as"), "{said}");
+    let json = run(&["replay", "--json", &files[0], &files[1], &files[2], &files[3]]).stdout;
+    let json: serde_json::Value = serde_json::from_slice(&json).unwrap();
+    assert_eq!(json["refinement"]["moves"]["moves"], 2);
 }

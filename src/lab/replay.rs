@@ -8,19 +8,38 @@ use chainring_proofs::internal::{CheckedMoves, MoveCheck, map_ring};
 use chainring_proofs::refinement::{Call, Event, Mapping, Tally};
 use chainring_proofs::walk::Protocol;
 use chainring_runtime::driver::{self, Step};
+use serde::Serialize;
 use stateright::actor::{Actor, Id};
 use std::collections::{BTreeSet, HashMap};
+use std::fmt::{self, Display, Formatter};
 use std::path::PathBuf;
 
+/// How much of the traces has followed the specifications.
+#[derive(Clone, Debug, Serialize)]
+pub struct Refinement {
+    #[serde(flatten)]
+    steps: Tally,
+    /// The moves between chains, if the traces have any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    moves: Option<CheckedMoves>,
+}
+
+impl Display for Refinement {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        self.steps.fmt(f)?;
+        self.moves.iter().try_for_each(|moves| write!(f, "\n{moves}"))
+    }
+}
+
 /// Replays traces. Returns their statistics, and those of the refinement check.
-pub fn replay(files: &[PathBuf]) -> Result<(Replayed, Option<Tally>), String> {
-    let (replayed, found) = check(files)?;
-    Ok((replayed, Some(found.tally)))
+pub fn replay(files: &[PathBuf]) -> Result<(Replayed, Option<Refinement>), String> {
+    let (replayed, refinement, _) = check(files)?;
+    Ok((replayed, Some(refinement)))
 }
 
 /// Replays traces like [`replay`]. Also fails if a node took a kind of step that no model takes.
-pub fn replay_with_coverage(files: &[PathBuf]) -> Result<(Replayed, Option<Tally>), String> {
-    let (replayed, Found { tally, kinds, .. }) = check(files)?;
+pub fn replay_with_coverage(files: &[PathBuf]) -> Result<(Replayed, Option<Refinement>), String> {
+    let (replayed, refinement, kinds) = check(files)?;
     let protocol = match trace::cluster(files).map_err(|error| error.to_string())?.protocol {
         config::Protocol::Chain => Protocol::Chain,
         config::Protocol::Ring => Protocol::Ring,
@@ -34,10 +53,10 @@ pub fn replay_with_coverage(files: &[PathBuf]) -> Result<(Replayed, Option<Tally
         ));
     }
     say!("the nodes took {count} kinds of step, and a default model or a fixed walk takes each");
-    Ok((replayed, Some(tally)))
+    Ok((replayed, Some(refinement)))
 }
 
-fn check(files: &[PathBuf]) -> Result<(Replayed, Found), String> {
+fn check(files: &[PathBuf]) -> Result<(Replayed, Refinement, BTreeSet<Kind>), String> {
     // A node that joined later is only in the later files. The replay reports an unreadable one.
     let clusters = files.chunks(1).filter_map(|file| trace::cluster(file).ok());
     let chains = clusters.flat_map(|it| it.nodes).map(|node| (node.id, node.chain)).collect();
@@ -49,10 +68,8 @@ fn check(files: &[PathBuf]) -> Result<(Replayed, Found), String> {
     let moves = check.moves.check().map_err(|why| {
         format!("a move does not follow its specification. Keep the traces, and report this as a bug.\n  {why}")
     })?;
-    if moves != CheckedMoves::default() {
-        say!("{moves}");
-    }
-    Ok((replayed, check.found))
+    let moves = (moves != CheckedMoves::default()).then_some(moves);
+    Ok((replayed, Refinement { steps: check.found.tally, moves }, check.found.kinds))
 }
 
 /// The actors of the traces, each with the id of its node.

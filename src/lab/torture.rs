@@ -26,11 +26,11 @@ use crate::cli::common::plan::{Plan, ProtocolName};
 use crate::cli::common::unoptimized;
 use crate::cli::status;
 use crate::lab::mutant;
+use crate::lab::replay::Refinement;
 use chainring::config::Protocol;
 use chainring::local::processes::How;
 use chainring::node::trace::Replayed;
 use chainring_proofs::checker::run::grouped;
-use chainring_proofs::refinement::Tally;
 use chainring_proofs::simulate::dice::Dice;
 use clap::Args;
 use clients::{Clients, Seen};
@@ -139,7 +139,7 @@ struct Run {
     /// The time to become healthy, or the cluster's status if it did not.
     healed: Result<Duration, String>,
     /// The statistics of replaying the nodes' traces, if there are traces and the replay succeeded.
-    replayed: Option<(Replayed, Option<Tally>)>,
+    replayed: Option<(Replayed, Option<Refinement>)>,
     /// What else went wrong.
     complaints: Vec<String>,
     /// Whether the nodes have recorded their steps.

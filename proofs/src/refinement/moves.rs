@@ -12,7 +12,7 @@ use chainring_commands::move_state::{Ownership, Plan, Role};
 use chainring_model::chain::Entry;
 use chainring_model::kv::{self, OpId};
 use key::{Applied, Change, Course, History, Stop};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
 
 /// Collects the committed entries of all chains, in any order and any number of times.
@@ -23,7 +23,7 @@ pub struct MoveCheck {
 }
 
 /// How much of the moves has followed the specification.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, serde::Serialize)]
 pub struct CheckedMoves {
     /// The moves that were checked.
     pub moves: usize,
@@ -31,7 +31,7 @@ pub struct CheckedMoves {
     pub keys: usize,
     /// Their keys whose target fell too far behind for the specification's few indexes.
     pub busy_keys: usize,
-    /// The moves of chains whose entries are not all known, or that have lost some by a recovery.
+    /// The moves of which entries may be missing, also at the end of a trace or by a recovery.
     pub other_moves: usize,
 }
 
@@ -84,9 +84,11 @@ impl MoveCheck {
         let whole = self.chains.values().filter(|it| !it.is_unknown && it.early.is_empty());
         let known: Vec<u32> = whole.filter_map(|it| Some(it.ownership.as_ref()?.chain)).collect();
         let is_known = |chain: u32| known.contains(&chain);
-        let mut checked = CheckedMoves::default();
+        let after_gaps = self.chains.values().flat_map(Chain::moves_after_gap);
+        let unread: BTreeSet<_> = after_gaps.filter(|it| !self.moves.contains_key(it)).collect();
+        let mut checked = CheckedMoves { other_moves: unread.len(), ..CheckedMoves::default() };
         for (number, Move { plan, course, keys }) in &self.moves {
-            if !is_known(plan.source) || !is_known(plan.target) || course.is_reclaimed {
+            if !is_known(plan.source) || !is_known(plan.target) || !course.can_be_checked() {
                 checked.other_moves += 1;
                 continue;
             }
@@ -124,6 +126,16 @@ fn decode(entry: &Entry) -> Option<EntryRows> {
 }
 
 impl Chain {
+    /// Returns the numbers of the moves that occur in the entries after a gap.
+    fn moves_after_gap(&self) -> impl Iterator<Item = u32> {
+        self.early.values().filter_map(|(_, rows)| match &rows.ownership.as_ref()?.role {
+            Role::Sending(plan) | Role::Sealed(plan, _) | Role::Receiving(plan) => {
+                plan.copies().then(|| plan.number())
+            }
+            Role::Idle | Role::Erasing(_) | Role::Closed => None,
+        })
+    }
+
     /// Applies the next entry. A step of a move is the last item in its entry.
     fn apply(&mut self, mut rows: EntryRows, moves: &mut BTreeMap<u32, Move>) {
         let ownership = rows.ownership.take();
@@ -236,7 +248,10 @@ impl Display for CheckedMoves {
             write!(f, "; {busy_keys} keys changed too often to be checked")?;
         }
         if *other_moves > 0 {
-            write!(f, "; {other_moves} not checked, as the traces lack entries of their chains")?;
+            write!(
+                f,
+                "; {other_moves} not checked, as the traces may lack entries of their chains"
+            )?;
         }
         Ok(())
     }

@@ -7,6 +7,7 @@ use crate::cli::common::plan::Plan;
 use crate::cli::coordinators::group::Group;
 use crate::cli::{leave, status};
 use crate::lab::replay;
+use crate::lab::replay::Refinement;
 use chainring::config::{self, Cluster, NodeConfig, Protocol, TimeoutsConfig};
 use chainring::internal::DATA_DIFFERS;
 use chainring::internal::end_node;
@@ -14,7 +15,6 @@ use chainring::local::links::Links;
 use chainring::local::network::Network;
 use chainring::local::processes::{How, Processes};
 use chainring::node::trace::Replayed;
-use chainring_proofs::refinement::Tally;
 use rustix::io::Errno;
 use rustix::process::{Resource, Signal, getrlimit};
 use std::collections::{BTreeMap, BTreeSet};
@@ -478,7 +478,7 @@ impl Nodes {
     }
 
     /// Replays the traces of all nodes, newcomers too. The nodes have to be stopped.
-    pub fn replay(&self, with_coverage: bool) -> Result<(Replayed, Option<Tally>), String> {
+    pub fn replay(&self, with_coverage: bool) -> Result<(Replayed, Option<Refinement>), String> {
         let traces = self.ever_started().map(|id| self.processes.trace(id));
         let replay = if with_coverage { replay::replay_with_coverage } else { replay::replay };
         replay(&traces.collect::<Vec<_>>()).map_err(|error| {

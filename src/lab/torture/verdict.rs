@@ -5,12 +5,12 @@ use super::asks::Key;
 use super::clients::Seen;
 use super::workloads::{Finding, Workload};
 use crate::cli::common::claims::{Claims, Evidence};
+use crate::lab::replay::Refinement;
 use crate::lab::table::count;
 use chainring::node::trace::Replayed;
 use chainring_model::kv::Outcome;
 use chainring_proofs::checker::run::grouped;
 use chainring_proofs::history::search::{self, Call, Told, judge};
-use chainring_proofs::refinement::Tally;
 use chainring_proofs::threads::side_by_side;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -39,7 +39,7 @@ pub struct Verdict {
     has_registers: bool,
     findings: Vec<(Workload, Finding)>,
     healed: Result<Duration, String>,
-    replayed: Option<(Replayed, Option<Tally>)>,
+    replayed: Option<(Replayed, Option<Refinement>)>,
     complaints: Vec<String>,
     pub claims: Claims,
 }
@@ -126,7 +126,7 @@ impl Display for Verdict {
                 f,
                 "{steps} steps of the nodes were executed again, and all agree; {fired} timers fired, each in its time"
             )?;
-            refinement.iter().try_for_each(|tally| writeln!(f, "{tally}"))?;
+            refinement.iter().try_for_each(|it| writeln!(f, "{it}"))?;
         }
         for complaint in &self.complaints {
             writeln!(f, "{complaint}")?;

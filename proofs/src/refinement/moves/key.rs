@@ -32,6 +32,17 @@ pub(super) struct Course {
     pub is_reclaimed: bool,
 }
 
+impl Course {
+    /// Returns whether each known step of one chain comes with the other's steps that it needs.
+    /// Either trace may end early, so that is certain only after the source's last note.
+    pub fn can_be_checked(&self) -> bool {
+        let lacks_taking = self.is_finished && !self.is_taken;
+        let lacks_cancelling = self.is_discarded && !self.is_cancelled;
+        let has_all_notes = self.is_sealed || self.is_cancelled;
+        has_all_notes && !lacks_taking && !lacks_cancelling && !self.is_reclaimed
+    }
+}
+
 /// What a move's two chains have done to one key.
 #[derive(Default)]
 pub(super) struct History {

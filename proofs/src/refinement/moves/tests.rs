@@ -129,8 +129,7 @@ fn checked(keys: usize, busy_keys: usize) -> Result<CheckedMoves, String> {
 }
 
 #[test]
-fn a_move_follows_the_specification_whether_it_is_under_way_finished_or_cancelled() {
-    assert_eq!(Cluster::moving().check(), checked(3, 0));
+fn a_move_follows_the_specification_whether_it_is_finished_or_cancelled() {
     assert_eq!(Cluster::moving().finished().check(), checked(4, 0));
     let mut cancelled = Cluster::moving();
     cancelled.step(0, Step::Cancel(1, Outcome::Cancelled));
@@ -168,7 +167,10 @@ fn each_planted_fault_breaks_its_rule() {
     let mut left_over = finished();
     left_over.logs[1].insert(0, vec![write("x")]);
     let mut unsealed = finished();
+    let mut cancelled = Cluster::moving();
+    cancelled.step(0, Step::Cancel(1, Outcome::Cancelled));
     unsealed.logs[0].truncate(unsealed.logs[0].len() - 4);
+    unsealed.logs[0].extend(cancelled.logs[0].pop());
     for (cluster, rule) in [
         (finished().plant(1, "x", Some("second")), "page of this move"),
         (finished().plant(1, "x", None), "page of this move"),
@@ -196,4 +198,20 @@ fn a_move_is_not_checked_if_a_log_has_a_gap_or_two_entries_at_one_index() {
         check.add(0, index, &entry(seq, &Vec::new()));
         assert_eq!(check.check(), Ok(CheckedMoves { other_moves: 1, ..CheckedMoves::default() }));
     }
+}
+
+#[test]
+fn no_end_of_a_trace_is_a_fault_and_a_move_without_its_start_is_counted() {
+    let logs = Cluster::moving().finished().logs;
+    for source_end in 0..=logs[0].len() {
+        for target_end in 0..=logs[1].len() {
+            let logs = [logs[0][..source_end].to_vec(), logs[1][..target_end].to_vec()];
+            Cluster { logs, ..Cluster::default() }.check().unwrap();
+        }
+    }
+    let mut check = MoveCheck::default();
+    for (chain, log) in (0..).zip(&logs) {
+        (0..).zip(log).for_each(|(seq, it)| check.add(chain, seq + 100, &entry(seq, it)));
+    }
+    assert_eq!(check.check(), Ok(CheckedMoves { other_moves: 1, ..CheckedMoves::default() }));
 }
