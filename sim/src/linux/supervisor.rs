@@ -1,0 +1,135 @@
+//! Process 1 of a simulation's namespaces. It gives the program surroundings that are the same in
+//! each run, waits for it, and prints the summary. No process of the simulation outlives it.
+
+use super::{Context, exit_code, header, system};
+use crate::options::Options;
+use std::io::{self, PipeWriter, Read, Write};
+use std::os::unix::process::CommandExt;
+use std::path::{self, Path};
+use std::process::{Command, Stdio};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+use std::{env, fs};
+
+/// The directory that has the hosts' disks.
+const ROOT: &str = "/dev/shm";
+
+/// Returns the path of a file that the library knows too; see `HOME` in `sim/preload/world.h`.
+fn shared(name: &str) -> String {
+    format!("{ROOT}/.sim/{name}")
+}
+
+/// Runs the program, and returns its exit code.
+pub fn supervise(options: &Options, library: &Path) -> Result<u8, String> {
+    let library = fs::read(library).context(library.display())?;
+    mount().context("the simulator needs to mount /proc and /dev/shm in its namespace")?;
+    write_files(options, &library).context("the simulation's files cannot be written")?;
+    fix_surroundings().context("the simulator needs to fix addresses and resource limits")?;
+    // Threads take process numbers, so all of them start before the program does.
+    let (output, output_copier) = forward(io::stdout()).context("there is no pipe")?;
+    let (errors, errors_copier) = forward(io::stderr()).context("there is no pipe")?;
+    limit_real_time(options.real_time_limit);
+    let status = command(options).stdout(output).stderr(errors).status();
+    let status = status.context(format!("{} does not start", options.program.display()))?;
+    let failure = fs::read_to_string(shared("failure")).ok();
+    system::kill_namespace();
+    let processor_time = system::reap_children();
+    for copier in [output_copier, errors_copier] {
+        copier.join().expect("copying does not panic");
+    }
+    let results = header::read(&shared("world")).context("the results cannot be read")?;
+    print_summary(options.seed, &results, processor_time);
+    if let Some(directory) = &options.keep {
+        keep_disks(directory)?;
+    }
+    match failure {
+        Some(why) => Err(why),
+        None if results.processes == 0 => {
+            Err("the program has not loaded the library: it must use glibc dynamically".into())
+        }
+        None => Ok(exit_code(status)),
+    }
+}
+
+fn mount() -> io::Result<()> {
+    system::mount(c"none", c"/", libc::MS_REC | libc::MS_PRIVATE)?;
+    system::mount(c"proc", c"/proc", 0)?;
+    system::mount(c"tmpfs", c"/dev/shm", 0)
+}
+
+fn write_files(options: &Options, library: &[u8]) -> io::Result<()> {
+    fs::create_dir(shared(""))?;
+    // The length of the library's path moves the stack, so it is the same for every checkout.
+    fs::write(shared("libsim.so"), library)?;
+    fs::write(shared("setup"), &options.control)?;
+    fs::write(shared("control"), "")?;
+    fs::write(shared("descriptor"), "")?;
+    if let Some(trace) = &options.trace {
+        fs::write(trace, "")?;
+        std::os::unix::fs::symlink(path::absolute(trace)?, shared("trace"))?;
+    }
+    header::write(&shared("world"), options)
+}
+
+/// Sets what a program inherits. Addresses matter because hash tables take seeds from them.
+fn fix_surroundings() -> io::Result<()> {
+    system::end_with_parent()?;
+    system::stay_on_one_processor();
+    system::reset_signals();
+    system::set_limit(libc::RLIMIT_STACK, 8 << 20)?;
+    system::set_limit(libc::RLIMIT_NOFILE, 16_384)?;
+    system::set_limit(libc::RLIMIT_CORE, 0)?;
+    system::fix_addresses()
+}
+
+/// Returns a pipe whose bytes a thread copies. Programs act differently on a terminal and on a
+/// file, so they always get this. It is emptied even if its destination has closed.
+fn forward(mut to: impl Write + Send + 'static) -> io::Result<(PipeWriter, JoinHandle<()>)> {
+    let (mut reader, writer) = io::pipe()?;
+    let copier = thread::spawn(move || {
+        let mut buffer = [0; 1 << 16];
+        while let Ok(size @ 1..) = reader.read(&mut buffer) {
+            _ = to.write_all(&buffer[..size]).and_then(|()| to.flush());
+        }
+    });
+    Ok((writer, copier))
+}
+
+fn limit_real_time(limit: Duration) {
+    thread::spawn(move || {
+        thread::sleep(limit);
+        _ = fs::write(shared("failure"), "the limit on real time is reached");
+        system::kill_namespace();
+    });
+}
+
+fn command(options: &Options) -> Command {
+    let own = env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"CHAINRING"));
+    let mut command = Command::new(&options.program);
+    command.args(&options.arguments).stdin(Stdio::null()).process_group(0);
+    command.env_clear().envs(own);
+    command.env("PATH", "/usr/local/bin:/usr/bin:/bin");
+    command.env("TMPDIR", format!("{ROOT}/main"));
+    command.env("LD_PRELOAD", shared("libsim.so"));
+    command.env("CHAINRING_SIM_CONTROL", shared("control"));
+    command
+}
+
+fn print_summary(seed: u64, results: &header::Results, processor_time: Duration) {
+    let header::Results { hash, time, calls, processes, lost_sectors, lost_names } = results;
+    eprintln!(
+        "sim: seed {seed}, hash {hash:016x}, {:.3} s in {:.2} CPU s; {calls} calls, {processes} \
+         processes; {lost_sectors} sectors and {lost_names} changes of names lost",
+        time.as_secs_f64(),
+        processor_time.as_secs_f64(),
+    );
+}
+
+fn keep_disks(directory: &Path) -> Result<(), String> {
+    fs::remove_dir_all(shared("")).context("the simulation's files cannot be removed")?;
+    let status = Command::new("cp").arg("-RPT").arg("--").arg(ROOT).arg(directory).status();
+    match status.context("`cp` does not start")?.success() {
+        true => Ok(()),
+        false => Err(format!("the disks cannot be copied to {}", directory.display())),
+    }
+}
