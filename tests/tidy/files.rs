@@ -5,9 +5,9 @@ use std::path::Path;
 
 /// The folders that hold what is ours; what a cluster or a build leaves beside them is not looked
 /// at.
-pub const FOLDERS: [&str; 14] = [
+pub const FOLDERS: [&str; 15] = [
     ".ci", ".github", "client", "commands", "docs", "examples", "model", "proofs", "runtime",
-    "server", "src", "tests", "tools", "xtask",
+    "server", "sim", "src", "tests", "tools", "xtask",
 ];
 
 /// A text file.

@@ -7,6 +7,7 @@ mod regen;
 mod release;
 
 use chainring_examples::Anything;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
@@ -15,6 +16,7 @@ cargo xtask regen [FILE]      rewrite generated files; `regen help` lists them
 cargo xtask mutate STEP       mutate the protocols, and see whether a check notices
 cargo xtask functions         find the functions of model/ that nodes execute and models do not
 cargo xtask measure WHAT      measure clusters, stores or the failure detector
+cargo xtask sim PROGRAM       run a program in the deterministic simulator; see `sim --help`
 cargo xtask release COMMIT PROGRAM
                               record what a release offers, for the tests of later versions";
 
@@ -25,6 +27,7 @@ fn main() -> ExitCode {
         Some(("mutate", rest)) => mutate::command(rest).map_err(Into::into),
         Some(("functions", rest)) => functions::command(rest).map_err(Into::into),
         Some(("measure", rest)) => measure::command(rest),
+        Some(("sim", rest)) => simulate(rest),
         Some(("release", rest)) => release::command(rest),
         Some(("help" | "--help" | "-h", _)) => {
             println!("{USAGE}");
@@ -40,6 +43,12 @@ fn main() -> ExitCode {
         },
         |()| ExitCode::SUCCESS,
     )
+}
+
+/// Replaces this process by the simulator's launcher, whose exit code is thus kept.
+fn simulate(arguments: &[String]) -> Anything<()> {
+    let mut launcher = cargo(&["run", "--quiet", "--package", "chainring-sim", "--"]);
+    Err(launcher.args(arguments).current_dir(std::env::current_dir()?).exec().into())
 }
 
 /// The workspace.
