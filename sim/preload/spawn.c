@@ -54,6 +54,7 @@ static void join_as_first(int pid) {
 
 // No other thread has run since the call of `execve`.
 static void join_after_exec(void) {
+    world->run.is_loading = false;
     self = world->running;
     free_threads(self->process, self);
     self->id = self->process->pid;
@@ -167,7 +168,11 @@ static long fork_process(long flags, long parent_word, long child_word) {
 __attribute__((noinline)) static long execute(const long *args) {
     if (self->host->is_off) return -EHOSTDOWN;
     Environment environment;
-    return real(SYS_execve, args[0], args[1], with_library((char **)args[2], &environment));
+    char **variables = with_library((char **)args[2], &environment);
+    world->run.is_loading = true;
+    long error = real(SYS_execve, args[0], args[1], variables);
+    world->run.is_loading = false;
+    return error;
 }
 
 long spawn_call(long number, const long *args) {

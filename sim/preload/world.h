@@ -268,6 +268,7 @@ typedef struct {
     u64 processes;
     u64 lost_sectors;
     u64 lost_names;
+    u64 is_loading; // `execve` has started a program that has not joined yet
 } Header;
 
 typedef struct {

@@ -1,5 +1,5 @@
 //! The start of the file that holds the state of a simulation. It is `Header` in
-//! `sim/preload/world.h`: three numbers for the library, and then six from it.
+//! `sim/preload/world.h`: three numbers for the library, and then seven from it.
 
 use crate::options::Options;
 use std::fs::File;
@@ -7,7 +7,7 @@ use std::io::{self, Read};
 use std::time::Duration;
 
 const SETTINGS: usize = 3;
-const RESULTS: usize = 6;
+const RESULTS: usize = 7;
 
 /// What the library reports of a run.
 pub struct Results {
@@ -17,6 +17,8 @@ pub struct Results {
     pub processes: u64,
     pub lost_sectors: u64,
     pub lost_names: u64,
+    /// Whether some program has run without the library.
+    pub lacks_library: bool,
 }
 
 /// Creates the file.
@@ -31,7 +33,7 @@ pub fn write(path: &str, options: &Options) -> io::Result<()> {
 pub fn read(path: &str) -> io::Result<Results> {
     let mut numbers = [[0; 8]; SETTINGS + RESULTS];
     File::open(path)?.read_exact(numbers.as_flattened_mut())?;
-    let [.., hash, now, calls, processes, lost_sectors, lost_names] =
+    let [.., hash, now, calls, processes, lost_sectors, lost_names, is_loading] =
         numbers.map(u64::from_ne_bytes);
     Ok(Results {
         hash,
@@ -40,5 +42,6 @@ pub fn read(path: &str) -> io::Result<Results> {
         processes,
         lost_sectors,
         lost_names,
+        lacks_library: processes == 0 || is_loading != 0,
     })
 }

@@ -42,13 +42,10 @@ pub fn supervise(options: &Options, library: &Path) -> Result<u8, String> {
     if let Some(directory) = &options.keep {
         keep_disks(directory)?;
     }
-    match failure {
-        Some(why) => Err(why),
-        None if results.processes == 0 => {
-            Err("the program has not loaded the library: it must use glibc dynamically".into())
-        }
-        None => Ok(exit_code(status)),
-    }
+    let lack = "a program has not loaded the library: it must use glibc dynamically";
+    let reasons =
+        Vec::from_iter(failure.into_iter().chain(results.lacks_library.then(|| lack.into())));
+    if reasons.is_empty() { Ok(exit_code(status)) } else { Err(reasons.join(", and ")) }
 }
 
 fn mount() -> io::Result<()> {
@@ -116,7 +113,7 @@ fn command(options: &Options) -> Command {
 }
 
 fn print_summary(seed: u64, results: &header::Results, processor_time: Duration) {
-    let header::Results { hash, time, calls, processes, lost_sectors, lost_names } = results;
+    let header::Results { hash, time, calls, processes, lost_sectors, lost_names, .. } = results;
     eprintln!(
         "sim: seed {seed}, hash {hash:016x}, {:.3} s in {:.2} CPU s; {calls} calls, {processes} \
          processes; {lost_sectors} sectors and {lost_names} changes of names lost",

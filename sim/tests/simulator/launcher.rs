@@ -111,7 +111,9 @@ fn a_run_that_cannot_go_on_says_why() {
     let unknown = scratch.compile_main("return alarm(1);", &[]);
     assert_fails(Run::of(launcher().arg(unknown)), "system call 37 is not simulated");
     let linked_statically = scratch.compile_main("return 0;", &["-static"]);
-    assert_fails(Run::of(launcher().arg(linked_statically)), "has not loaded the library");
+    assert_fails(Run::of(launcher().arg(&linked_statically)), "has not loaded the library");
+    let through_a_shell = format!("exec '{}'", linked_statically.display());
+    assert_fails(script(&[], &through_a_shell), "has not loaded the library");
 }
 
 #[test]
