@@ -2,10 +2,13 @@
 #include "sim.h"
 #include <stdarg.h>
 
-static void append_to_file(const char *path, const char *text) {
+// Returns whether all of the text was written.
+static bool append_to_file(const char *path, const char *text) {
+    long size = strlen(text);
     long file = real(SYS_open, path, O_WRONLY | O_CREAT | O_APPEND, 0644);
-    real(SYS_write, file, text, strlen(text));
+    long written = real(SYS_write, file, text, size);
     real(SYS_close, file);
+    return written == size;
 }
 
 // Kills the first process, for which the launcher waits. No thread runs after this.
@@ -21,6 +24,7 @@ _Noreturn void fail(const char *format, ...) {
     va_start(values, format);
     vsnprintf(reason, sizeof reason, format, values);
     va_end(values);
+    real(SYS_close, 0); // the process may have no other descriptor left
     append_to_file(HOME "failure", reason);
     end_run();
 }
@@ -52,5 +56,5 @@ void record_call(long number, long result) {
              world->run.now / SECOND, world->run.now % SECOND, self->process->host->name,
              self->process->pid, self->id, number, result, world->run.hash);
     // A descriptor that stayed open would be visible to the program.
-    append_to_file(HOME "trace", line);
+    if (!append_to_file(HOME "trace", line)) fail("the trace cannot be written");
 }

@@ -14,6 +14,9 @@ use std::{env, fs};
 /// The directory that has the hosts' disks.
 const ROOT: &str = "/dev/shm";
 
+/// A thread that copies the program's output, and returns the first error in writing it.
+type Copier = JoinHandle<io::Result<()>>;
+
 /// Returns the path of a file that the library knows too; see `HOME` in `sim/preload/world.h`.
 fn shared(name: &str) -> String {
     format!("{ROOT}/.sim/{name}")
@@ -34,13 +37,15 @@ pub fn supervise(options: &Options, library: &Path) -> Result<u8, String> {
     let failure = fs::read_to_string(shared("failure")).ok();
     system::kill_namespace();
     let processor_time = system::reap_children();
-    for copier in [output_copier, errors_copier] {
-        copier.join().expect("copying does not panic");
-    }
+    let copies =
+        [output_copier, errors_copier].map(|it| it.join().expect("copying does not panic"));
     let results = header::read(&shared("world")).context("the results cannot be read")?;
     print_summary(options.seed, &results, processor_time);
     if let Some(directory) = &options.keep {
         keep_disks(directory)?;
+    }
+    for copy in copies {
+        copy.context("the program's output cannot be written")?;
     }
     let lack = "a program has not loaded the library: it must use glibc dynamically";
     let reasons =
@@ -81,13 +86,16 @@ fn fix_surroundings() -> io::Result<()> {
 
 /// Returns a pipe whose bytes a thread copies. Programs act differently on a terminal and on a
 /// file, so they always get this. It is emptied even if its destination has closed.
-fn forward(mut to: impl Write + Send + 'static) -> io::Result<(PipeWriter, JoinHandle<()>)> {
+fn forward(mut to: impl Write + Send + 'static) -> io::Result<(PipeWriter, Copier)> {
     let (mut reader, writer) = io::pipe()?;
     let copier = thread::spawn(move || {
         let mut buffer = [0; 1 << 16];
+        let mut result = Ok(());
         while let Ok(size @ 1..) = reader.read(&mut buffer) {
-            _ = to.write_all(&buffer[..size]).and_then(|()| to.flush());
+            result = result.and_then(|()| to.write_all(&buffer[..size])).and_then(|()| to.flush());
         }
+        result
+            .or_else(|why| if why.kind() == io::ErrorKind::BrokenPipe { Ok(()) } else { Err(why) })
     });
     Ok((writer, copier))
 }

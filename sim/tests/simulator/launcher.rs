@@ -110,6 +110,9 @@ fn a_run_that_cannot_go_on_says_why() {
     let scratch = Scratch::new("failures");
     let unknown = scratch.compile_main("return alarm(1);", &[]);
     assert_fails(Run::of(launcher().arg(unknown)), "system call 37 is not simulated");
+    let body = r#"while (open("/dev/null", O_RDONLY) >= 0) continue; return alarm(1);"#;
+    let without_descriptors = scratch.compile_main(body, &[]);
+    assert_fails(Run::of(launcher().arg(without_descriptors)), "system call 37 is not simulated");
     let linked_statically = scratch.compile_main("return 0;", &["-static"]);
     assert_fails(Run::of(launcher().arg(&linked_statically)), "has not loaded the library");
     let through_a_shell = format!("exec '{}'", linked_statically.display());
@@ -125,4 +128,15 @@ fn a_missing_compiler_is_named() {
     fs::hard_link(launcher().get_program(), &link).unwrap();
     let run = Run::of(Command::new(link).arg("/bin/true").env("PATH", &scratch.0));
     assert_fails(run, "the simulator needs a C compiler");
+}
+
+#[test]
+#[ignore = "needs the simulator: run `.ci/sim`"]
+fn a_run_fails_if_its_output_or_its_trace_is_lost() {
+    let full = fs::File::create("/dev/full").unwrap();
+    assert_fails(
+        Run::of(launcher().args(["echo", "text"]).stdout(full)),
+        "output cannot be written",
+    );
+    assert_fails(script(&["--trace", "/dev/full"], "true"), "the trace cannot be written");
 }
