@@ -11,7 +11,7 @@ cargo xtask sim [OPTION...] PROGRAM [ARGUMENT...]
   --control LINE             run a line of the control language first; may be repeated
   --time-limit SECONDS       fail after this much simulated time [default: 86400]
   --real-time-limit SECONDS  fail after this much real time [default: 600]
-  --keep DIRECTORY           copy the hosts' disks there at the end
+  --keep DIRECTORY           copy the hosts' disks there at the end; it must be new or empty
   --trace FILE               list each system call there, with the hash so far
 
 The exit code is the program's, or 125 if the simulation itself has failed.";

@@ -5,7 +5,7 @@ use super::{Context, exit_code, header, system};
 use crate::options::Options;
 use std::io::{self, PipeWriter, Read, Write};
 use std::os::unix::process::CommandExt;
-use std::path::{self, Path};
+use std::path::{self, Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -24,6 +24,8 @@ fn shared(name: &str) -> String {
 
 /// Runs the program, and returns its exit code.
 pub fn supervise(options: &Options, library: &Path) -> Result<u8, String> {
+    system::end_with_parent().context("the supervisor cannot be tied to the launcher")?;
+    check_destinations(options)?;
     let library = fs::read(library).context(library.display())?;
     mount().context("the simulator needs to mount /proc and /dev/shm in its namespace")?;
     write_files(options, &library).context("the simulation's files cannot be written")?;
@@ -53,6 +55,20 @@ pub fn supervise(options: &Options, library: &Path) -> Result<u8, String> {
     if reasons.is_empty() { Ok(exit_code(status)) } else { Err(reasons.join(", and ")) }
 }
 
+/// Refuses places where the results would vanish, or would replace and mix with other files.
+fn check_destinations(options: &Options) -> Result<(), String> {
+    for path in options.keep.iter().chain(&options.trace) {
+        if path::absolute(path).context(path.display())?.starts_with(ROOT) {
+            return Err(format!("{} is in {ROOT}, which the simulation hides", path.display()));
+        }
+    }
+    let has_files = |it: &&PathBuf| fs::read_dir(it).is_ok_and(|mut all| all.next().is_some());
+    match options.keep.as_ref().filter(has_files) {
+        Some(directory) => Err(format!("{} is not empty", directory.display())),
+        None => Ok(()),
+    }
+}
+
 fn mount() -> io::Result<()> {
     system::mount(c"none", c"/", libc::MS_REC | libc::MS_PRIVATE)?;
     system::mount(c"proc", c"/proc", 0)?;
@@ -75,7 +91,6 @@ fn write_files(options: &Options, library: &[u8]) -> io::Result<()> {
 
 /// Sets what a program inherits. Addresses matter because hash tables take seeds from them.
 fn fix_surroundings() -> io::Result<()> {
-    system::end_with_parent()?;
     system::stay_on_one_processor();
     system::reset_signals();
     system::set_limit(libc::RLIMIT_STACK, 8 << 20)?;

@@ -140,3 +140,14 @@ fn a_run_fails_if_its_output_or_its_trace_is_lost() {
     );
     assert_fails(script(&["--trace", "/dev/full"], "true"), "the trace cannot be written");
 }
+
+#[test]
+#[ignore = "needs the simulator: run `.ci/sim`"]
+fn results_go_neither_among_other_files_nor_to_a_hidden_place() {
+    let scratch = Scratch::new("keep");
+    let keep = ["--keep", scratch.0.to_str().unwrap()];
+    assert_eq!(script(&keep, "echo first > $TMPDIR/file").code, Some(0));
+    assert_fails(script(&keep, "echo second > $TMPDIR/file"), "is not empty");
+    assert_eq!(fs::read_to_string(scratch.0.join("main/file")).unwrap(), "first\n");
+    assert_fails(script(&["--trace", "/dev/shm/trace"], "true"), "which the simulation hides");
+}
