@@ -16,7 +16,7 @@ static const u16 FOR_THE_KERNEL[] = {
     SYS_getpid, SYS_getppid, SYS_gettid, SYS_getuid, SYS_geteuid, SYS_getgid, SYS_getegid,
     SYS_getresuid, SYS_getresgid, SYS_getgroups, SYS_setuid, SYS_setgid, SYS_setgroups, SYS_getpgrp,
     SYS_getpgid, SYS_setpgid, SYS_setsid, SYS_prctl, SYS_prlimit64, SYS_getrlimit, SYS_setrlimit,
-    SYS_set_robust_list, SYS_sigaltstack, SYS_getpriority, SYS_setpriority, SYS_rseq,
+    SYS_set_robust_list, SYS_sigaltstack, SYS_rseq,
     // Every socket is simulated, so the kernel only reports that a descriptor is none.
     SYS_getsockname, SYS_getpeername, SYS_getsockopt, SYS_setsockopt, SYS_sendto, SYS_sendmsg,
     SYS_recvfrom, SYS_recvmsg, SYS_shutdown,

@@ -25,6 +25,8 @@ long machine_call(long number, const long *args) {
     case SYS_getrandom: fill_random((u8 *)args[0], args[1]); return args[1];
     case SYS_getrusage: return report_usage(args[0], (void *)args[1]);
     case SYS_uname: return report_names((void *)args[0]);
+    case SYS_getpriority: return 20; // the kernel's way to say a niceness of 0
+    case SYS_setpriority:
     case SYS_sched_setaffinity: return 0;
     case SYS_sched_getaffinity:
         if ((u32)args[1] < sizeof(u64)) return -EINVAL;

@@ -93,6 +93,7 @@ fn write_files(options: &Options, library: &[u8]) -> io::Result<()> {
 fn fix_surroundings() -> io::Result<()> {
     system::stay_on_one_processor();
     system::reset_signals();
+    system::reset_umask();
     system::set_limit(libc::RLIMIT_STACK, 8 << 20)?;
     system::set_limit(libc::RLIMIT_NOFILE, 16_384)?;
     system::set_limit(libc::RLIMIT_CORE, 0)?;

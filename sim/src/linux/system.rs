@@ -50,6 +50,12 @@ pub fn fix_addresses() -> io::Result<()> {
     check(unsafe { libc::personality(libc::ADDR_NO_RANDOMIZE as c_ulong) })
 }
 
+/// Sets the usual mask for the permissions of new files.
+pub fn reset_umask() {
+    // SAFETY: No pointer is passed, and the call cannot fail.
+    unsafe { libc::umask(0o022) };
+}
+
 /// Sets both limits on a resource, but no higher than the hard limit is.
 pub fn set_limit(resource: libc::__rlimit_resource_t, wanted: u64) -> io::Result<()> {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };

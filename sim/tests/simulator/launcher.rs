@@ -60,11 +60,12 @@ fn the_seed_decides_random_bytes_and_the_order_of_processes() {
 #[ignore = "needs the simulator: run `.ci/sim`"]
 fn the_surroundings_of_the_launcher_do_not_change_a_run() {
     let scratch = Scratch::new("surroundings");
-    let program = "cd $TMPDIR; echo text > file; stat file .; ls /proc/self/fd; env | wc -l";
+    let program = "cd $TMPDIR; echo text > file; stat file .; ls /proc/self/fd; env | wc -l; nice";
     let plain = script(&[], program);
     let inner = launcher();
     let mut outer = Command::new("sh");
-    outer.args(["-c", "ulimit -Ss 4096; trap '' HUP; exec \"$@\" 3< /dev/null > output", "sh"]);
+    let changes = "ulimit -Ss 4096; umask 077; trap '' HUP";
+    outer.args(["-c", &format!("{changes}; exec nice \"$@\" 3< /dev/null > output"), "sh"]);
     outer
         .arg(inner.get_program())
         .args(["--trace", "trace", "--keep", "kept", "sh", "-c", program]);
