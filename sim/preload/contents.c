@@ -93,13 +93,16 @@ static void pin_range(Undo *first, int fd, u64 offset, u64 size) {
     }
 }
 
-// Makes one write durable, as O_DSYNC does.
-void sync_range(Host *host, int fd, u64 inode, u64 offset, u64 size) {
-    DirtyFile *file = find_dirty(host, inode);
+// Makes the write with this order durable, as O_DSYNC does. If it has reached the end of the file,
+// that length is durable too, even if the file was longer at its last sync.
+void sync_range(Host *host, int fd, const struct stat *before, u64 order, u64 offset, u64 size) {
+    DirtyFile *file = find_dirty(host, before->st_ino);
     if (!file) return;
     pin_range(file->newest, fd, offset, size);
+    u64 end = offset + size;
+    bool has_set_length = end >= (u64)before->st_size;
     for (Undo *undo = file->newest; undo; undo = undo->older) {
-        undo->length = larger(undo->length, offset + size);
+        if (undo->order <= order) undo->length = has_set_length ? end : larger(undo->length, end);
     }
 }
 

@@ -64,9 +64,13 @@ static long write_file(long number, const long *args) {
     if (offset < 0 || (flags & O_ACCMODE) == O_RDONLY) return pass_on(number, args);
     long written = change_file(number, args, host, &status, offset, size);
     if (written <= 0 || !(flags & O_DSYNC)) return written;
+    u64 order = world->order;
     long error = await_sync(host);
-    if (error) return error;
-    if (host->disk.syncs == SYNCS_WORK) sync_range(host, fd, status.st_ino, offset, written);
+    if (error) {
+        abandon_contents(host, status.st_ino, order);
+        return error;
+    }
+    if (host->disk.syncs == SYNCS_WORK) sync_range(host, fd, &status, order, offset, written);
     return written;
 }
 

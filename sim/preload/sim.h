@@ -182,7 +182,7 @@ void write_back(Host *host);
 void lose_unsynced(Host *host, bool loses_all);
 void keep_contents(Host *host, int fd, const struct stat *file, u64 offset, u64 size);
 void sync_contents(Host *host, int fd, u64 inode, u64 order);
-void sync_range(Host *host, int fd, u64 inode, u64 offset, u64 size);
+void sync_range(Host *host, int fd, const struct stat *before, u64 order, u64 offset, u64 size);
 void abandon_contents(Host *host, u64 inode, u64 order);
 void write_back_contents(Host *host, u64 time);
 void lose_contents(Host *host, int writer, bool loses_all);

@@ -4,7 +4,7 @@ use crate::harness::{Run, Scratch, assert_within, control, disk, error_of, launc
 use crate::harness::{power_cycle, run, simulate, sleep, time};
 use std::fs::{self, File};
 use std::io::Write;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::thread;
 
 /// Returns a durable file of a host, with two pages of ones.
@@ -97,6 +97,22 @@ fn after_a_failed_sync_only_pages_that_are_written_again_become_durable() {
         assert_eq!(pages(&file), [3, 2]);
         power_cycle("a", "all");
         assert_eq!(pages(&file), [3, 1]);
+    });
+}
+
+#[test]
+#[ignore = "needs the simulator: run `.ci/sim`"]
+fn no_later_sync_repairs_a_failed_synchronous_write() {
+    simulate(|| {
+        let file = file("a");
+        let path = disk("a").join("file");
+        let synchronous = File::options().write(true).custom_flags(libc::O_DSYNC).open(path);
+        control("eio a syncs 100%");
+        assert_eq!(error_of(synchronous.unwrap().write(&[2; 4096])), libc::EIO);
+        control("eio a syncs 0");
+        file.sync_data().unwrap();
+        power_cycle("a", "all");
+        assert_eq!(pages(&file), [1, 1]);
     });
 }
 

@@ -84,6 +84,9 @@ fn contents_are_lost_unless_the_file_is_synced() {
             assert_eq!(survivors(&format!("{change}; sync file"), "all"), kept);
         }
         assert_eq!(survivors("echo new > file; mv file moved; sync .", "all"), "moved=old");
+        let synchronous = "printf n | dd of=file oflag=dsync status=none";
+        survivors(synchronous, "all");
+        assert_eq!(fs::read(disk("a").join("d/file")).unwrap(), b"n");
         assert_eq!(survivors("echo new > file; sleep 61", "all"), "file=new");
     });
 }
