@@ -60,7 +60,9 @@ static u64 used_space(const Host *host) {
 
 // Resizes the disk so that this much is free.
 void set_free_space(Host *host, u64 bytes) {
-    host->disk.size = used_space(host) + bytes;
+    // A tmpfs cannot be smaller than its files, among which are the removed ones.
+    if (kept_space(host) > bytes) write_back_names(host, NEVER);
+    host->disk.size = used_space(host) - kept_space(host) + bytes;
     mount_with_size(host, MS_REMOUNT, host->disk.size);
 }
 

@@ -33,7 +33,10 @@ static long change_file(long number, const long *args, Host *host, const struct 
     keep_contents(host, args[0], status, offset, size);
     long result = pass_on(number, args);
     // Like ext4, a full disk first commits its journal, which frees the space of removed files.
-    if (result == -ENOSPC && write_back_names(host, NEVER)) result = pass_on(number, args);
+    if (result == -ENOSPC && kept_space(host)) {
+        write_back_names(host, NEVER);
+        result = pass_on(number, args);
+    }
     if (result >= 0) touch(host, args[0]);
     return result;
 }

@@ -60,8 +60,16 @@ static long get_extended_status(const long *args) {
 
 static long get_space(long number, const long *args) {
     long error = pass_on(number, args);
-    if (!error) memset(&((struct statfs *)args[1])->f_fsid, 0, sizeof(fsid_t));
-    return error;
+    if (error) return error;
+    struct statfs *space = (void *)args[1];
+    memset(&space->f_fsid, 0, sizeof space->f_fsid);
+    struct stat status;
+    if (real(number == SYS_statfs ? SYS_stat : SYS_fstat, args[0], &status)) return 0;
+    const Host *host = host_of_device(status.st_dev);
+    u64 kept_blocks = host ? kept_space(host) / space->f_bsize : 0;
+    space->f_bfree += kept_blocks;
+    space->f_bavail += kept_blocks;
+    return 0;
 }
 
 // Serves `utimensat`, for which the present is that of the host's clock.

@@ -143,13 +143,11 @@ void sync_names(Host *host, u64 directory, u64 order) {
     }
 }
 
-// Makes the changes up to a simulated time durable, and returns whether there were any.
-bool write_back_names(Host *host, u64 time) {
+// Makes the changes up to a simulated time durable.
+void write_back_names(Host *host, u64 time) {
     NameChange **link = &host->disk.name_changes;
     while (*link && (*link)->time > time) link = &(*link)->older;
-    bool has_any = *link;
     while (*link) forget(host, link);
-    return has_any;
 }
 
 static void undo(const Host *host, const NameChange *change) {
@@ -186,6 +184,17 @@ u32 kept_links(const Host *host, u64 inode) {
         count += it->kept_inode == inode;
     }
     return count;
+}
+
+// Returns the space of the files that are only in lost+found. Programs see it as free.
+u64 kept_space(const Host *host) {
+    u64 bytes = 0;
+    for (const NameChange *it = host->disk.name_changes; it; it = it->older) {
+        struct stat file;
+        if (!it->kept_inode || real(SYS_lstat, kept_path(host, it->order).text, &file)) continue;
+        if (file.st_nlink == 1) bytes += file.st_blocks * 512;
+    }
+    return bytes;
 }
 
 static long create(long number, const long *args, int directory, long path) {

@@ -139,6 +139,21 @@ fn a_full_disk_takes_overwrites_but_no_new_blocks() {
 
 #[test]
 #[ignore = "needs the simulator: run `.ci/sim`"]
+fn a_removed_file_counts_as_free_space_before_its_removal_is_durable() {
+    simulate(|| {
+        drop(file("a"));
+        control("free-space a 0");
+        assert_eq!(run("a", "rm file; stat -f -c %a ."), "2");
+        control("free-space a 0");
+        assert_eq!(error_of(fs::write(disk("a").join("new"), [0])), libc::ENOSPC);
+        // The failed write has not made the creation durable.
+        power_cycle("a", "all");
+        assert!(!disk("a").join("new").exists());
+    });
+}
+
+#[test]
+#[ignore = "needs the simulator: run `.ci/sim`"]
 fn a_disk_offers_direct_io_unless_told_not_to() {
     let scratch = Scratch::new("direct");
     // 0x2000 is STATX_DIOALIGN.
