@@ -181,7 +181,8 @@ fn torture(seed: u32, more: &[&str]) -> Run {
 #[ignore = "needs the simulator and CHAINRING: run `.ci/sim`"]
 fn a_torture_is_right_and_repeats() {
     let [first, second] = [(); 2].map(|()| torture(2, &[]));
-    assert!(first.output.contains("RIGHT"), "{}{}", first.output, first.errors);
+    assert_eq!(first.code, Some(0), "{}{}", first.output, first.errors);
+    assert!(first.output.contains("RIGHT"), "{}", first.output);
     assert_eq!((first.hash(), &first.output), (second.hash(), &second.output));
 }
 
