@@ -28,9 +28,8 @@ impl Cluster {
         let plan = format!("$CHAINRING plan {protocol} --data data --without-passwords {hosts}");
         run("main", &format!("{plan} > cluster.toml; $CHAINRING keygen"));
         for (id, (host, _)) in (1..).zip(HOSTS) {
-            run(host, "cp -p ../main/cluster.* .; mkdir data; sync -f .");
-            // `init` creates the node's directory in `data`, but does not sync `data` itself.
-            run(host, &format!("$CHAINRING init --id {id} --write; sync data"));
+            run(host, "cp -p ../main/cluster.* .; sync -f .");
+            run(host, &format!("$CHAINRING init --id {id} --write"));
         }
         let nodes = Vec::from_iter((0..3).map(start_node));
         Cluster { nodes, acknowledged: Vec::new(), next_key: 0 }
