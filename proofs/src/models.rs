@@ -10,7 +10,7 @@ mod select;
 mod system;
 
 pub use crate::checker::entry::{Effort, Steps};
-pub(crate) use question::Question;
+pub(crate) use question::{Question, named_pruning};
 pub(crate) use select::select_among;
 pub use select::{nearest, select, select_endings, unknown};
 pub use system::{ActorSystem, Config, HasSystem};

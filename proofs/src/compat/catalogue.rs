@@ -2,8 +2,7 @@
 //! lacks the options for which the released `Setup`s have no room.
 
 use crate::checker::entry;
-use crate::checker::reduce::Pruning;
-use crate::models::{self, ActorSystem, Config, Effort, Model, Steps};
+use crate::models::{self, ActorSystem, Config, Effort, Model, Steps, named_pruning};
 use crate::record::{RECORDS, Record};
 use crate::{chain, coordinators, front, membership, ring, witness};
 use std::sync::OnceLock;
@@ -74,16 +73,6 @@ impl From<&Entry> for ActorSystem {
         };
         let Entry { name, about, effort, steps, .. } = *entry;
         ActorSystem { name, about, effort, steps, config }
-    }
-}
-
-/// Returns the reductions that a word in an entry's name selects, or else the `usual` ones.
-fn named_pruning(name: &str, usual: Pruning) -> Pruning {
-    let is_named = |word| name.split('-').any(|part| part == word);
-    match usual {
-        _ if is_named("unreduced") => Pruning::Off,
-        Pruning::On if is_named("stepwise") => Pruning::Steps,
-        _ => usual,
     }
 }
 

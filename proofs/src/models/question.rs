@@ -124,9 +124,21 @@ impl ActorSystem {
         match (self.steps, &self.config) {
             (Steps::Whole, Config::Chain(config)) => config.pruning,
             (Steps::Whole, Config::Ring(config)) => config.pruning,
-            (Steps::Whole | Steps::Graph, _) => Pruning::On,
+            (Steps::Whole, _) => named_pruning(self.name, Pruning::On),
+            (Steps::Graph, _) => Pruning::On,
             (Steps::Fair, _) => Pruning::Senders,
             (Steps::CrashPoints(_), _) => Pruning::Off,
         }
+    }
+}
+
+/// Returns the reductions that a word in a model's name selects, or else the `usual` ones. A
+/// released `Setup` can gain no field for them.
+pub(crate) fn named_pruning(name: &str, usual: Pruning) -> Pruning {
+    let is_named = |word| name.split('-').any(|part| part == word);
+    match usual {
+        _ if is_named("unreduced") => Pruning::Off,
+        Pruning::On if is_named("stepwise") => Pruning::Steps,
+        _ => usual,
     }
 }
