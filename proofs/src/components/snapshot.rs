@@ -13,7 +13,7 @@ use chainring_model::chain::snapshot::{BeforeWrite, Received, has_committed_rows
 use chainring_model::chain::{Actor, ActorState, Cursor, Key, Message, Reads, Replica};
 use chainring_model::chain::{Row, Timeouts, Timer, Transfer, View, replica};
 use chainring_model::coordinator::{self, msg::Install, msg::Lease};
-use chainring_model::internal::{READS_AHEAD, shaped};
+use chainring_model::internal::shaped;
 use chainring_model::kv::{Op, OpId};
 use chainring_model::shipped::{ChainActors, Feature};
 use chainring_model::store::{MapStore, Store};
@@ -91,8 +91,8 @@ enum Action {
 }
 
 fn actor() -> Actor<Disk, Without> {
-    let build =
-        shaped(ChainActors::new(Timeouts::default(), 1, 1 << 20, Without(None)), READS_AHEAD);
+    // At level 1 the tail does not read ahead, so the learner stops after its first page.
+    let build = shaped(ChainActors::new(Timeouts::default(), 1, 1 << 20, Without(None)), 1);
     Actor::Replica(build.without(Feature::Probes).replica().parts(1))
 }
 
