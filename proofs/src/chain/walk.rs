@@ -53,9 +53,6 @@ pub fn draw(rng: &mut SeededRng) -> Config {
         reached: Vec::new(),
         ..config.slow_leases(0).unbounded(rng.pick(&[CrashTargets::Whole, CrashTargets::All]))
     };
-    // A joiner copies the rows before the clients have written many, and one row is one page.
-    let has_pages = joiners > 0 && config.parts.is_some() && config.stored == Stored::Value;
-    let config = if has_pages { Config { stored: Stored::Values, ..config } } else { config };
     let has_runs = rng.below(3) == 0;
     let config = if has_runs { with_runs(config, rng) } else { config };
     let changes = coordinators == 3 && given_up.is_none() && rng.below(2) == 0;
