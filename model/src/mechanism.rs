@@ -62,7 +62,7 @@ pub(crate) fn keeps(mechanisms: &impl Mechanisms, rules: Rules, rule: rule::Rule
     }
 }
 
-/// Implements [`Keeps`] and [`Mutable`](rule::Mutable) for an actor with the fields `mechanisms` and `rules`.
+/// Implements `Keeps` and `Mutable` for an actor with the fields `mechanisms` and `rules`.
 macro_rules! impl_keeps {
     ($actor:ident<$($param:ident),+>) => {
         impl<$($param),+> $crate::rule::Keeps for $actor<$($param),+>

@@ -1,4 +1,5 @@
 use super::*;
+use crate::checker::reduce::Pruning;
 use crate::ring::traffic::Traffic;
 
 /// The built-in systems, and some of walks and of the command line.
