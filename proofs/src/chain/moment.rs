@@ -1,7 +1,7 @@
 //! Model checking from a snapshot of a real cluster's trace.
 //!
 //! The initial state has the traced actors' states, stores, timers and in-flight messages. Clusters
-//! number their actors as a [`Config`] does. The search explores every order of messages and
+//! number their actors as a `Setup` does. The search explores every order of messages and
 //! timers, with a bounded number of further crashes and view changes. Each gateway's client runs
 //! one operation on the key written last.
 //!

@@ -307,7 +307,7 @@ impl Setup {
 
     /// Model-checks this configuration, with the protocol mechanism `lacks` disabled if given.
     /// It runs the actor of a node, and its clients send no groups. Under [`Pruning::Audit`] it
-    /// also checks [`Checked::audit`], as the property `audit`.
+    /// also checks `Checked::audit`, as the property `audit`.
     pub fn check(&self, lacks: Option<Mechanism>, pruning: Pruning, options: &Options) -> Report {
         let config = self.config();
         let model = || {
