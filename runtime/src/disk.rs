@@ -27,6 +27,13 @@ pub trait Disk: Send + 'static {
     /// What the actor saves.
     type Storage: Send;
 
+    /// Makes sure that no other process uses the storage, if opening it has not done so.
+    ///
+    /// Called once, before [`load`](Self::load). An error keeps the actor from starting.
+    fn claim(&mut self) -> Result<(), DiskError> {
+        Ok(())
+    }
+
     /// Loads the last committed save. Returns `None` only for a new store that has never been saved
     /// to.
     fn load(&mut self) -> Result<Option<Self::Storage>, DiskError>;
@@ -40,8 +47,8 @@ pub trait Disk: Send + 'static {
 
     /// Does periodic maintenance. An error stops the actor, as for [`commit`](Self::commit).
     ///
-    /// Called once before the actor starts, and then from the disk thread about twice a second,
-    /// whether there is something to commit or not.
+    /// Called from the disk thread about twice a second, whether there is something to commit or
+    /// not.
     fn tend(&mut self) -> Result<(), DiskError> {
         Ok(())
     }
@@ -72,7 +79,9 @@ impl<D: Disk> Disks for Vec<D> {
     type Storage = D::Storage;
 
     fn load(&mut self, index: usize) -> Result<Option<D::Storage>, DiskError> {
-        self.get_mut(index).ok_or(DiskError::NoDisk)?.load()
+        let disk = self.get_mut(index).ok_or(DiskError::NoDisk)?;
+        disk.claim()?;
+        disk.load()
     }
 
     fn commit(&mut self, saves: &mut Vec<(usize, D::Storage)>) -> Result<(), DiskError> {

@@ -366,16 +366,13 @@ where
     /// messages between this driver's actors.
     ///
     /// # Errors
-    /// If a storage cannot be loaded or used, or the thread cannot start.
+    /// If a storage cannot be loaded, or the thread cannot start.
     pub fn start<O: Outbox<A::Msg>>(mut self, outbox: O) -> Result<Loop<A, O>, DriverError> {
         let mut storages = Vec::new();
         for (index, (id, _)) in self.actors.iter().enumerate() {
             let failed = |source| DriverError::Load { id: usize::from(*id), source };
             storages.push(self.disks.load(index).map_err(failed)?);
         }
-        // No actor may answer from a storage that this finds unusable, as when another process has
-        // it.
-        self.disks.tend().map_err(DriverError::Store)?;
         let counters = Arc::new(AtomicCounters::default());
         let commits = Commits::new();
         let committer = Committer {

@@ -117,18 +117,21 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
             return Ok(());
         }
         let lock = self.lock_for(&self.path)?;
-        if lock.is_first && self.loaded.is_some() && self.loaded != Some(self.read()?.1) {
-            return Err(
-                self.refusal("another process has saved to it since it was loaded. Start again")
-            );
-        }
         let target = fs::canonicalize(&self.path).ok().filter(|_| self.path.is_symlink());
-        match target.map(|target| self.lock_for(&target)).transpose() {
+        let of_target = match target.map(|target| self.lock_for(&target)).transpose() {
             // A save replaces a link, whose target may thus be on a read-only disk.
-            Err(DiskError::Io { .. }) => {}
-            of_target => self.locks.extend(of_target?),
+            Err(DiskError::Io { .. }) => None,
+            of_target => of_target?,
+        };
+        if lock.is_first && self.loaded.is_some() {
+            let stored = Some(self.read()?.1);
+            if stored != self.loaded && stored != lock.last_save() {
+                let what = "another process has saved to it since it was loaded. Start again";
+                return Err(self.refusal(what));
+            }
         }
         self.locks.push(lock);
+        self.locks.extend(of_target);
         self.needs_lock = false;
         Ok(())
     }
@@ -244,6 +247,7 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
         exchange(&beside, path).map_err(|e| DiskError::io("rename", &beside, e))?;
         self.sync_name()?;
         self.is_renamed = false;
+        self.locks.iter().for_each(|lock| lock.record_save(checksum));
         pad_to_block(&beside);
         Ok(())
     }
@@ -279,6 +283,14 @@ fn exchange(new: &Path, old: &Path) -> io::Result<()> {
 impl<T: Serialize + DeserializeOwned + Send + 'static> Disk for WholeDisk<T> {
     type Storage = T;
 
+    fn claim(&mut self) -> Result<(), DiskError> {
+        match self.lock() {
+            // An actor that never saves may run where no lock can be had, as on a read-only disk.
+            Err(DiskError::Io { .. }) => Ok(()),
+            result => result,
+        }
+    }
+
     fn load(&mut self) -> Result<Option<T>, DiskError> {
         let (value, checksum) = self.read()?;
         self.loaded = Some(checksum);
@@ -290,12 +302,9 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Disk for WholeDisk<T> {
         self.write(&Some(save))
     }
 
+    /// A disk that wraps this one may not pass `claim` on.
     fn tend(&mut self) -> Result<(), DiskError> {
-        match self.lock() {
-            // An actor that never saves may run where no lock can be had, as on a read-only disk.
-            Err(DiskError::Io { .. }) => Ok(()),
-            result => result,
-        }
+        self.claim()
     }
 }
 
@@ -362,7 +371,7 @@ mod tests {
         assert!(lock_elsewhere(&reader).is_some());
 
         let [mut running, mut saving] = [(); 2].map(|()| WholeDisk::<Value>::open(&path).unwrap());
-        running.tend().unwrap();
+        running.claim().unwrap();
         assert!(lock_elsewhere(&reader).is_none());
         saving.commit(value()).unwrap();
         drop(running);
@@ -378,7 +387,7 @@ mod tests {
         let mut disk = WholeDisk::<Value>::init(&path).unwrap();
         let other = lock_elsewhere(&disk);
         assert_eq!(disk.load().unwrap(), None);
-        for refused in [disk.tend(), disk.commit(vec![])] {
+        for refused in [disk.claim(), disk.tend(), disk.commit(vec![])] {
             assert!(refused.unwrap_err().to_string().contains("another process has it open"));
         }
         WholeDisk::open_unlocked(path.clone()).unwrap().commit(value()).unwrap();
@@ -391,6 +400,17 @@ mod tests {
         disk.tend().unwrap();
         assert!(disk.commit(vec![]).unwrap_err().to_string().contains("store.lock"));
         assert_eq!(disk.load().unwrap(), Some(value()));
+    }
+
+    #[test]
+    fn a_save_of_the_same_process_refuses_no_other_handle() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("store");
+        let mut first = WholeDisk::<Value>::init(&path).unwrap();
+        first.load().unwrap();
+        WholeDisk::open(&path).unwrap().commit(value()).unwrap();
+        first.commit(vec![]).unwrap();
+        assert_eq!(first.load().unwrap(), Some(vec![]));
     }
 
     #[test]

@@ -15,6 +15,7 @@ use chainring_runtime::driver::{
     Choice, Driver, DriverConfig, DriverError, Event, Loop, Next, Observer, Offer, Outbox,
     RequestId, Router, Routes, Scheduler, SendRules, Shaper, Step, Turn,
 };
+use chainring_runtime::whole::WholeDisk;
 use stateright::actor::{Actor, Id, Out};
 
 const ME: usize = 1;
@@ -448,6 +449,17 @@ fn a_store_that_does_not_load_is_a_refusal() {
     }
     let Err(error) = me(Broken).spawn(()) else { panic!("it started") };
     assert!(error.to_string().contains("/nowhere"), "{error}");
+}
+
+#[test]
+fn a_file_that_another_process_has_locked_is_a_refusal() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = WholeDisk::<Vec<u32>>::init(dir.path().join("store")).unwrap();
+    // A lock belongs to an open file, so this one excludes the disk as another process would.
+    let other = std::fs::File::open(dir.path().join("store.lock")).unwrap();
+    other.lock().unwrap();
+    let Err(error) = me(disk).spawn(()) else { panic!("it started") };
+    assert!(error.to_string().contains("another process has it open"), "{error}");
 }
 
 #[test]

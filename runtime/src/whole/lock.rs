@@ -5,7 +5,7 @@ use std::collections::btree_map::Entry;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rustix::io::Errno;
@@ -20,6 +20,7 @@ type Locked = BTreeMap<FileId, (File, usize)>;
 #[derive(Debug)]
 pub(super) struct Lock {
     file: FileId,
+    path: PathBuf,
     /// Whether this process did not have the lock before.
     pub is_first: bool,
 }
@@ -27,6 +28,13 @@ pub(super) struct Lock {
 fn locked() -> MutexGuard<'static, Locked> {
     static LOCKED: Mutex<Locked> = Mutex::new(BTreeMap::new());
     LOCKED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The checksum of this process's last save under each lock, also after the lock's release. An
+/// inode would not name the lock, since another file can get it later.
+fn last_saves() -> MutexGuard<'static, BTreeMap<PathBuf, u32>> {
+    static LAST_SAVES: Mutex<BTreeMap<PathBuf, u32>> = Mutex::new(BTreeMap::new());
+    LAST_SAVES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Opens or creates a lock file. Only a network file system needs it to be writable.
@@ -57,7 +65,16 @@ impl Lock {
             },
         };
         *shares += 1;
-        Ok(Some(Lock { file: id, is_first: *shares == 1 }))
+        Ok(Some(Lock { file: id, path: path.into(), is_first: *shares == 1 }))
+    }
+
+    pub fn record_save(&self, checksum: u32) {
+        last_saves().insert(self.path.clone(), checksum);
+    }
+
+    /// Returns the checksum of what any handle of this process has last saved under this lock.
+    pub fn last_save(&self) -> Option<u32> {
+        last_saves().get(&self.path).copied()
     }
 }
 
