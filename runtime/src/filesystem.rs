@@ -1,6 +1,6 @@
 //! File system detection and helpers for stores and journals.
 
-use std::fs::{File, Metadata};
+use std::fs::{self, File, Metadata};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
@@ -19,25 +19,37 @@ pub(crate) enum Kind {
     Network,
 }
 
-/// Syncs a directory and its ancestors in the same file system, to make their entries durable. Any
-/// of them may have been created together with it.
+/// Syncs a directory and its parent, to make their entries durable.
 ///
 /// This is also needed when opening an existing store or journal: the previous process may have
 /// died between a rename and its sync, and a power cut would then undo the rename.
-pub(crate) fn sync_dir_and_ancestors(dir: &Path) -> Result<(), DiskError> {
-    let failed = |dir: &Path, why| DiskError::io("sync", dir, why);
-    let own = File::open(dir).and_then(|dir| dir.sync_all().and_then(|()| dir.metadata()));
-    let mut child = own.map_err(|why| failed(dir, why))?;
-    let mut path = dir.to_path_buf();
+pub(crate) fn sync_dir_and_parent(dir: &Path) -> Result<(), DiskError> {
+    let sync = |dir: &Path| File::open(dir)?.sync_all();
+    sync(dir).map_err(|why| DiskError::io("sync", dir, why))?;
+    let parent = dir.join("..");
+    match sync(&parent) {
+        // Ignore an inaccessible parent directory: this user cannot have created an entry there, so
+        // there is nothing to sync.
+        Err(why) if !is_forbidden(&why) => Err(DiskError::io("sync", &parent, why)),
+        _ => Ok(()),
+    }
+}
+
+/// Creates a directory and its missing ancestors, so that they outlast a power cut.
+///
+/// It syncs all ancestors in the same file system, because an interrupted call or a `mkdir` may
+/// have created those that exist.
+pub fn create_dir_durably(dir: &Path) -> io::Result<()> {
+    // An empty path is the working directory.
+    let mut path = Path::new(".").join(dir);
+    fs::create_dir_all(dir)?;
+    let mut child = fs::metadata(&path)?;
     loop {
         path.push("..");
         match sync_parent(&path, &child) {
             Ok(Some(parent)) => child = parent,
-            Ok(None) => return Ok(()),
-            // This user cannot have created an entry in an inaccessible directory, so there is
-            // nothing more to sync.
-            Err(why) if is_forbidden(&why) => return Ok(()),
-            Err(why) => return Err(failed(&path, why)),
+            Err(why) if !is_forbidden(&why) => return Err(why),
+            _ => return Ok(()),
         }
     }
 }

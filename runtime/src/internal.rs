@@ -8,6 +8,8 @@ use serde::de::DeserializeOwned;
 use stateright::actor::Actor;
 use std::path::PathBuf;
 
+pub use crate::filesystem::create_dir_durably;
+
 /// Makes a loop fire the timers that `may_take_long` picks in detached steps, like the messages
 /// that its shaper picks.
 pub fn detach_timers<A: Actor, O>(

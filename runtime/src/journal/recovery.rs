@@ -18,7 +18,7 @@ use super::file::{Header, JournalFile, RECORD_HEADER, Record};
 use super::part::{Found, omitted};
 use super::{JournalOptions, StoreState};
 use crate::disk::DiskError;
-use crate::filesystem::{overwrite_in_place, sync_dir_and_ancestors};
+use crate::filesystem::{create_dir_durably, overwrite_in_place, sync_dir_and_parent};
 use crate::store::{Identity, LmdbDisk, LmdbStore, NewestFile};
 
 /// Names of the two journal files, which hold the odd and the even generation numbers respectively.
@@ -152,7 +152,7 @@ fn make(dir: &Path, identities: &[Identity], options: JournalOptions) -> Result<
     let refused = |why| DiskError::io("make the journal", &unfinished, why);
     match fs::remove_dir_all(&unfinished) {
         Err(why) if why.kind() != io::ErrorKind::NotFound => return Err(refused(why)),
-        _ => fs::create_dir_all(&unfinished).map_err(refused)?,
+        _ => create_dir_durably(&unfinished).map_err(refused)?,
     }
     overwrite_in_place(&unfinished);
     let journal = Identity::generate().map_err(refused)?;
@@ -187,7 +187,7 @@ where
         }
         make(dir, &identities, options)?;
     }
-    sync_dir_and_ancestors(dir)?;
+    sync_dir_and_parent(dir)?;
     let (mut older, mut newer) = open(dir)?;
     let journal = newer.header.journal;
     check_journal_id(&stores, journal, dir)?;

@@ -46,7 +46,7 @@ use super::pages::{self, ABOUT, Depth, Fault, FileInfo, RECORD, ROWS, Scrub, Unf
 use super::rows::{open, row_crc};
 use super::{LmdbStore, Position, decode_key, decode_row};
 use crate::disk::{Disk, DiskError};
-use crate::filesystem::{self, Kind, overwrite_in_place, sync_dir_and_ancestors};
+use crate::filesystem::{self, Kind, overwrite_in_place, sync_dir_and_parent};
 use write::apply;
 pub(crate) use write::{SliceLimit, UNSLICED};
 
@@ -208,7 +208,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         options: LmdbOptions,
         fill: impl FnOnce(&mut LmdbStore<K, V>),
     ) -> Result<Identity, DiskError> {
-        fs::create_dir_all(dir).map_err(|why| DiskError::io("create", dir, why))?;
+        filesystem::create_dir_durably(dir).map_err(|why| DiskError::io("create", dir, why))?;
         let _owner = own(dir)?;
         let (path, unfinished) = (dir.join(DATA), dir.join(TEMP_NAME));
         if path.exists() {
@@ -241,7 +241,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         NewestFile::make(dir, id, FIRST_COMMIT)?;
         move_to(&made, &path)?;
         fs::remove_dir_all(&unfinished).map_err(|why| DiskError::io("remove", &unfinished, why))?;
-        sync_dir_and_ancestors(dir)?;
+        sync_dir_and_parent(dir)?;
         Ok(id)
     }
 
@@ -275,7 +275,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         if let Err(why) = compact::discard_copy(dir) {
             tracing::warn!("an unfinished copy of the store may still take disk space: {why}");
         }
-        sync_dir_and_ancestors(dir)?;
+        sync_dir_and_parent(dir)?;
         let newest = NewestFile::open(dir, seen.identity, seen.commit)?;
         let env = environment(dir, None).map_err(|why| match why {
             DiskError::Engine { source, .. } => damaged(&path, format!("LMDB says: {source}")),

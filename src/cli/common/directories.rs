@@ -3,6 +3,7 @@
 use chainring::config::{Cluster, NodeConfig, Tuning};
 use chainring::members::Members;
 use chainring::node::stores;
+use chainring_runtime::internal::create_dir_durably;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -56,7 +57,7 @@ pub fn set_creator(cluster: &Cluster, dir: &Path, command: &str) -> Result<(), S
 pub fn mark(dir: &Path, name: &str, text: &str) -> Result<(), String> {
     let path = dir.join(name);
     let write = || {
-        fs::create_dir_all(dir)?;
+        create_dir_durably(dir)?;
         fs::write(&path, text)?;
         [&path, dir].iter().try_for_each(|it| File::open(it)?.sync_all())
     };

@@ -9,6 +9,7 @@ use chainring::config::{
 };
 use chainring::local::ports::{keep, somewhere};
 use chainring::node::stores;
+use chainring_runtime::internal::create_dir_durably;
 use clap::ValueEnum;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
@@ -284,7 +285,7 @@ impl Draft {
                 file.display()
             ));
         }
-        std::fs::create_dir_all(dir)
+        create_dir_durably(dir)
             .map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
         make_key()?;
         directories::begin_cluster(&cluster, dir)?;

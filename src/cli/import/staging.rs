@@ -2,6 +2,7 @@
 //! so the next `restore` can remove one that an interrupted command has left.
 
 use crate::cli::common::file::CLUSTER_FILE;
+use chainring_runtime::internal::create_dir_durably;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -50,7 +51,7 @@ impl Staging {
     /// Creates a staging directory on the file system of `target`.
     pub fn create(target: &Path) -> io::Result<Self> {
         let parent = parent(target)?;
-        fs::create_dir_all(&parent)?;
+        create_dir_durably(&parent)?;
         let dir = TempDir::with_prefix_in(PREFIX, &parent)?;
         let lock = File::open(dir.path())?;
         lock.lock()?;

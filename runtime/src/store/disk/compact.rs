@@ -17,7 +17,7 @@ use super::{
 };
 use super::{align_map_size, apply, engine_error, environment, inspect, length, reserve, whose};
 use crate::disk::DiskError;
-use crate::filesystem::{self, Kind, punch_hole, sync_dir_and_ancestors, sync_file_system};
+use crate::filesystem::{self, Kind, punch_hole, sync_dir_and_parent, sync_file_system};
 use crate::store::identity::IDENTITY;
 use crate::store::integrity::{NewestFile, Record};
 use crate::store::memtable::Frame;
@@ -174,7 +174,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         let lower = seen.commit.min(self.engine.env.info().last_txn_id as u64);
         keep_owner(NewestFile::make(dir, self.identity, lower)?.path())?;
         fs::rename(copy, self.path()).map_err(|why| DiskError::io("rename", copy, why))?;
-        sync_dir_and_ancestors(dir)
+        sync_dir_and_parent(dir)
     }
 }
 
