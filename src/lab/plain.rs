@@ -6,7 +6,7 @@ use crate::lab::variant::{has_moved, is_spelled};
 use chainring_proofs::checker::plain::{PlainModel, Run};
 use chainring_proofs::checker::run::Finding;
 use chainring_proofs::components::{self, System};
-use chainring_proofs::internal::catalogue::{self, Model};
+use chainring_proofs::internal::catalogue;
 use chainring_spec::Specification;
 
 /// A model of a component, perhaps as a mutant, or the small system of a specification.
@@ -31,7 +31,7 @@ impl Plain {
             mutant: None,
             specification: Some(specification),
         }));
-        for System { name, configuration, mutants, .. } in systems() {
+        for System { name, configuration, mutants, .. } in components::all() {
             let mutants = mutants.iter().map(|it| Some((it.name, it.property)));
             let plain =
                 |mutant| Plain { name: name.into(), configuration, mutant, specification: None };
@@ -109,7 +109,7 @@ impl Plain {
         if let Some(specification) = self.specification {
             return PlainModel::of_specification(specification);
         }
-        let system = systems().find(|it| it.name == self.name);
+        let system = components::all().into_iter().find(|it| it.name == self.name);
         let system = system.expect("the name is from this list");
         let is_named =
             |it: &&components::Mutant| self.mutant.is_some_and(|(name, _)| name == it.name);
@@ -141,12 +141,4 @@ impl Plain {
         let none = || format!("no run of `{}` shows that: give a --path", self.title());
         best.map(|(_, trace)| trace.path).ok_or_else(none)
     }
-}
-
-/// Lists the catalogue's models of components.
-fn systems() -> impl Iterator<Item = System> {
-    catalogue::all().into_iter().filter_map(|model| match model {
-        Model::Component(system) => Some(system),
-        Model::Actors(_) => None,
-    })
 }

@@ -2,8 +2,9 @@
 //!
 //! A model is a system of actors on a network that delays, reorders and duplicates. If no property
 //! can distinguish two states or runs, a *reduction* lets the checker visit only one. [`Pruning`]
-//! selects the reductions; it is a parameter of `Setup::model`. `chainring check` uses `On`, but
-//! `Steps` if a model's name has the word `stepwise`, and `Off` if it has `unreduced`.
+//! selects the reductions; it is a parameter of `Setup::model`. The built-in chains and rings name
+//! theirs in their configurations. For any other model, `chainring check` uses `On`, but `Steps` if
+//! its name has the word `stepwise`, and `Off` if it has `unreduced`.
 //!
 //! Each reduction has a section below that gives the soundness argument, what is not visited, and
 //! the test. The last column says whether the reduction also applies when the network drops

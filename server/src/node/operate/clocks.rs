@@ -139,7 +139,7 @@ impl<P: Operate> Context<P> {
         self.clocks.time.micros()
     }
 
-    /// Builds the `ClockActor` actor from the current peers, quorum size and clock readings.
+    /// Builds the `ClockActor` from the current peers, quorum size and clock readings.
     fn timekeeper(&self) -> ClockActor {
         let own = &self.node;
         let view = |index| self.gateway(index).and_then(ActorStatus::view);
