@@ -34,12 +34,14 @@ pub(super) struct Course {
 
 impl Course {
     /// Returns whether each known step of one chain comes with the other's steps that it needs.
-    /// Either trace may end early, so that is certain only after the source's last note.
+    /// Either trace may end early, so that is certain only after the source's last note. A
+    /// chain that has left the move lacks no later step.
     pub fn can_be_checked(&self) -> bool {
-        let lacks_taking = self.is_finished && !self.is_taken;
-        let lacks_cancelling = self.is_discarded && !self.is_cancelled;
+        let lacks_taking = self.is_finished && !self.is_taken && !self.is_discarded;
+        let lacks_cancelling = self.is_discarded && !self.is_cancelled && !self.is_finished;
+        let lacks_opening = self.is_sealed && !self.is_opened;
         let has_all_notes = self.is_sealed || self.is_cancelled;
-        has_all_notes && !lacks_taking && !lacks_cancelling && !self.is_reclaimed
+        has_all_notes && !(lacks_opening || lacks_taking || lacks_cancelling) && !self.is_reclaimed
     }
 }
 

@@ -171,6 +171,9 @@ fn each_planted_fault_breaks_its_rule() {
     cancelled.step(0, Step::Cancel(1, Outcome::Cancelled));
     unsealed.logs[0].truncate(unsealed.logs[0].len() - 4);
     unsealed.logs[0].extend(cancelled.logs[0].pop());
+    let mut discarded = Cluster::moving();
+    discarded.step(1, Step::Discard(1, None));
+    discarded.logs[0] = finished().logs[0].clone();
     for (cluster, rule) in [
         (finished().plant(1, "x", Some("second")), "page of this move"),
         (finished().plant(1, "x", None), "page of this move"),
@@ -180,6 +183,7 @@ fn each_planted_fault_breaks_its_rule() {
         (with_write(0, 2, "x"), "owner writes"),
         (left_over, "open when clean"),
         (unsealed, "take the sealed"),
+        (discarded, "finish the taken"),
     ] {
         let failure = cluster.check().unwrap_err();
         assert!(failure.ends_with(&format!("“{rule}”")), "{rule}: {failure}");
