@@ -29,7 +29,8 @@ pub trait Disk: Send + 'static {
 
     /// Makes sure that no other process uses the storage, if opening it has not done so.
     ///
-    /// Called once, before [`load`](Self::load). An error keeps the actor from starting.
+    /// Called once, before [`load`](Self::load). An error keeps the actor from starting. A disk
+    /// that wraps another one must pass the call on.
     fn claim(&mut self) -> Result<(), DiskError> {
         Ok(())
     }

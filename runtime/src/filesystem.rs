@@ -36,13 +36,16 @@ pub(crate) fn sync_dir_and_parent(dir: &Path) -> Result<(), DiskError> {
 }
 
 /// Creates a directory and its missing ancestors, so that they outlast a power cut.
-///
-/// It syncs all ancestors in the same file system, because an interrupted call or a `mkdir` may
-/// have created those that exist.
 pub fn create_dir_durably(dir: &Path) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
+    sync_ancestors(dir)
+}
+
+/// Syncs all ancestors of a directory in its file system. An interrupted command or a `mkdir` may
+/// have just created any of them.
+pub(crate) fn sync_ancestors(dir: &Path) -> io::Result<()> {
     // An empty path is the working directory.
     let mut path = Path::new(".").join(dir);
-    fs::create_dir_all(dir)?;
     let mut child = fs::metadata(&path)?;
     loop {
         path.push("..");

@@ -22,6 +22,7 @@
 //! | 8 | length of what follows, little endian |
 //! | rest | `Option<Storage>` in the bytes of [`codec`]; `None` is what `init` wrote |
 
+mod foreign;
 mod lock;
 
 use std::fs::{self, File, OpenOptions};
@@ -36,7 +37,7 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::{self, CodecError};
 use crate::disk::{Disk, DiskError};
-use crate::filesystem::{overwrite_in_place, pad_to_block};
+use crate::filesystem::{overwrite_in_place, pad_to_block, sync_ancestors};
 use lock::Lock;
 
 const MAGIC: &[u8; 8] = b"CHRWHOLE";
@@ -53,8 +54,8 @@ pub struct WholeDisk<T> {
     /// Whether a save needs the lock, which this handle does not have yet.
     needs_lock: bool,
     locks: Vec<Lock>,
-    /// The checksum of the value that was loaded last.
-    loaded: Option<u32>,
+    /// What [`foreign::note_read`] has returned for the value that was loaded last.
+    loaded: Option<u64>,
     value: PhantomData<fn() -> T>,
 }
 
@@ -62,6 +63,8 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
     /// Creates the store of an actor that has never run. Fails if the file already exists.
     pub fn init(path: impl Into<PathBuf>) -> Result<Self, DiskError> {
         let disk = Self::init_unlocked(path.into())?;
+        let directory = disk.directory();
+        sync_ancestors(directory).map_err(|e| DiskError::io("sync", directory, e))?;
         // Later the disk may be too full for a new file.
         let lock = disk.beside(".lock");
         lock::open(&lock).map_err(|e| DiskError::io("create", &lock, e))?;
@@ -120,12 +123,13 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
         let target = fs::canonicalize(&self.path).ok().filter(|_| self.path.is_symlink());
         let of_target = match target.map(|target| self.lock_for(&target)).transpose() {
             // A save replaces a link, whose target may thus be on a read-only disk.
-            Err(DiskError::Io { .. }) => None,
+            Err(DiskError::Io { .. } | DiskError::Full { .. }) => None,
             of_target => of_target?,
         };
-        if lock.is_first && self.loaded.is_some() {
-            let stored = Some(self.read()?.1);
-            if stored != self.loaded && stored != lock.last_save() {
+        // A save may replace a file that cannot be read.
+        if let Some((_, checksum)) = lock.is_first.then(|| self.read().ok()).flatten() {
+            let saves = foreign::note_read(&self.path, checksum);
+            if self.loaded.is_some_and(|loaded| loaded != saves) {
                 let what = "another process has saved to it since it was loaded. Start again";
                 return Err(self.refusal(what));
             }
@@ -247,16 +251,22 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
         exchange(&beside, path).map_err(|e| DiskError::io("rename", &beside, e))?;
         self.sync_name()?;
         self.is_renamed = false;
-        self.locks.iter().for_each(|lock| lock.record_save(checksum));
+        foreign::note_save(path, checksum);
+        // The store is no symbolic link any more, so it needs no lock of a target.
+        self.locks.truncate(1);
         pad_to_block(&beside);
         Ok(())
     }
 
-    fn sync_name(&self) -> Result<(), DiskError> {
-        let directory = match self.path.parent() {
+    fn directory(&self) -> &Path {
+        match self.path.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent,
             _ => Path::new("."),
-        };
+        }
+    }
+
+    fn sync_name(&self) -> Result<(), DiskError> {
+        let directory = self.directory();
         File::open(directory)
             .and_then(|directory| directory.sync_all())
             .map_err(|e| DiskError::io("sync", directory, e))
@@ -286,20 +296,23 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Disk for WholeDisk<T> {
     fn claim(&mut self) -> Result<(), DiskError> {
         match self.lock() {
             // An actor that never saves may run where no lock can be had, as on a read-only disk.
-            Err(DiskError::Io { .. }) => Ok(()),
+            Err(DiskError::Io { .. } | DiskError::Full { .. }) => Ok(()),
             result => result,
         }
     }
 
     fn load(&mut self) -> Result<Option<T>, DiskError> {
         let (value, checksum) = self.read()?;
-        self.loaded = Some(checksum);
+        self.loaded = Some(foreign::note_read(&self.path, checksum));
         Ok(value)
     }
 
     fn commit(&mut self, save: T) -> Result<(), DiskError> {
-        self.lock()?;
-        self.write(&Some(save))
+        match self.lock() {
+            // The store of an earlier version has no lock file, and must work on a full disk.
+            Ok(()) | Err(DiskError::Full { .. }) => self.write(&Some(save)),
+            Err(why) => Err(why),
+        }
     }
 
     /// A disk that wraps this one may not pass `claim` on.
@@ -362,6 +375,13 @@ mod tests {
         Some(lock::open(&disk.beside(".lock")).unwrap()).filter(|file| file.try_lock().is_ok())
     }
 
+    /// Saves as another process does, of whose saves this one knows nothing.
+    fn save_elsewhere(path: &Path, value: Value) {
+        let other = with_suffix(path, "-other");
+        WholeDisk::init_unlocked(other.clone()).unwrap().commit(value).unwrap();
+        fs::rename(other, path).unwrap();
+    }
+
     #[test]
     fn only_a_handle_that_saves_or_runs_an_actor_keeps_other_processes_out() {
         let dir = tempfile::tempdir().unwrap();
@@ -390,7 +410,7 @@ mod tests {
         for refused in [disk.claim(), disk.tend(), disk.commit(vec![])] {
             assert!(refused.unwrap_err().to_string().contains("another process has it open"));
         }
-        WholeDisk::open_unlocked(path.clone()).unwrap().commit(value()).unwrap();
+        save_elsewhere(&path, value());
         drop(other);
         assert!(disk.commit(vec![]).unwrap_err().to_string().contains("since it was loaded"));
         assert_eq!(disk.load().unwrap(), Some(value()));
@@ -411,6 +431,14 @@ mod tests {
         WholeDisk::open(&path).unwrap().commit(value()).unwrap();
         first.commit(vec![]).unwrap();
         assert_eq!(first.load().unwrap(), Some(vec![]));
+        drop(first);
+
+        // It excuses no earlier save of another process.
+        let mut late = WholeDisk::<Value>::open(&path).unwrap();
+        late.load().unwrap();
+        save_elsewhere(&path, value());
+        WholeDisk::<Value>::open(&path).unwrap().commit(vec![]).unwrap();
+        assert!(late.commit(value()).unwrap_err().to_string().contains("since it was loaded"));
     }
 
     #[test]
@@ -423,8 +451,10 @@ mod tests {
         let other = lock_elsewhere(&target);
         assert!(linked.commit(value()).unwrap_err().to_string().contains("has it open"));
         other.unwrap().unlock().unwrap();
-        linked.commit(value()).unwrap();
+        linked.claim().unwrap();
         assert!(lock_elsewhere(&target).is_none() && lock_elsewhere(&linked).is_none());
+        linked.commit(value()).unwrap();
+        assert!(lock_elsewhere(&target).is_some() && lock_elsewhere(&linked).is_none());
     }
 
     #[test]

@@ -5,9 +5,10 @@ use std::collections::btree_map::Entry;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use rustix::fs::{Access, access};
 use rustix::io::Errno;
 
 /// A file's device and inode.
@@ -20,7 +21,6 @@ type Locked = BTreeMap<FileId, (File, usize)>;
 #[derive(Debug)]
 pub(super) struct Lock {
     file: FileId,
-    path: PathBuf,
     /// Whether this process did not have the lock before.
     pub is_first: bool,
 }
@@ -28,13 +28,6 @@ pub(super) struct Lock {
 fn locked() -> MutexGuard<'static, Locked> {
     static LOCKED: Mutex<Locked> = Mutex::new(BTreeMap::new());
     LOCKED.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// The checksum of this process's last save under each lock, also after the lock's release. An
-/// inode would not name the lock, since another file can get it later.
-fn last_saves() -> MutexGuard<'static, BTreeMap<PathBuf, u32>> {
-    static LAST_SAVES: Mutex<BTreeMap<PathBuf, u32>> = Mutex::new(BTreeMap::new());
-    LAST_SAVES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Opens or creates a lock file. Only a network file system needs it to be writable.
@@ -54,10 +47,12 @@ impl Lock {
         let file = open(path)?;
         let metadata = file.metadata()?;
         let id = (metadata.dev(), metadata.ino());
+        // No process can save to a read-only disk, so none needs to keep the others out.
+        let is_read_only = access(path, Access::WRITE_OK) == Err(Errno::ROFS);
         let mut locked = locked();
         let (_, shares) = match locked.entry(id) {
             Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(new) => match file.try_lock() {
+            Entry::Vacant(new) => match if is_read_only { Ok(()) } else { file.try_lock() } {
                 Err(TryLockError::WouldBlock) => return Ok(None),
                 Err(TryLockError::Error(why)) if !is_unsupported(&why) => return Err(why),
                 // A file system without locks is used without them.
@@ -65,16 +60,7 @@ impl Lock {
             },
         };
         *shares += 1;
-        Ok(Some(Lock { file: id, path: path.into(), is_first: *shares == 1 }))
-    }
-
-    pub fn record_save(&self, checksum: u32) {
-        last_saves().insert(self.path.clone(), checksum);
-    }
-
-    /// Returns the checksum of what any handle of this process has last saved under this lock.
-    pub fn last_save(&self) -> Option<u32> {
-        last_saves().get(&self.path).copied()
+        Ok(Some(Lock { file: id, is_first: *shares == 1 }))
     }
 }
 
