@@ -13,6 +13,7 @@ mod nemesis;
 pub(super) mod nodes;
 mod operator;
 mod pairs;
+mod planned;
 mod report;
 mod soak;
 mod usage;
@@ -48,7 +49,15 @@ use workloads::{Histories, Workload};
 #[derive(Args, Debug)]
 pub struct TortureArgs {
     /// The replication protocol.
-    protocol: ProtocolName,
+    #[arg(required_unless_present = "plan")]
+    protocol: Option<ProtocolName>,
+    /// Run the timed faults and operators' commands in this file, which also describes the cluster
+    /// and its clients. This needs the simulator in Chainring's repository: `cargo xtask search`.
+    #[arg(long, value_name = "FILE", conflicts_with_all = NOT_WITH_A_PLAN)]
+    plan: Option<PathBuf>,
+    /// With --plan: the program of the earlier version, which the plan upgrades from.
+    #[arg(long, value_name = "FILE", requires = "plan", conflicts_with = "protocol")]
+    earlier: Option<PathBuf>,
     /// Number of nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=15))]
     nodes: u32,
@@ -110,6 +119,27 @@ pub struct TortureArgs {
     history: Option<PathBuf>,
 }
 
+/// The arguments that a plan makes pointless.
+const NOT_WITH_A_PLAN: [&str; 17] = [
+    "protocol",
+    "nodes",
+    "chains",
+    "network",
+    "slow_disks",
+    "max_pause",
+    "workload",
+    "read_policy",
+    "clients",
+    "minutes",
+    "pairs",
+    "soak",
+    "mutant",
+    "replay",
+    "coverage",
+    "report",
+    "history",
+];
+
 /// Maximum time for the cluster to become healthy after the last fault.
 const HEAL: Duration = Duration::from_secs(30);
 
@@ -118,6 +148,16 @@ const AFTERWARDS: Duration = Duration::from_secs(1);
 
 /// The time between two faults of a soak, and between its moves and backups.
 const SOAK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The pause before each command of a soak, which lets hours of history fit into memory.
+const SOAK_PACE: Duration = Duration::from_millis(20);
+
+impl TortureArgs {
+    /// Returns the protocol of a run without a plan, which always names one.
+    fn protocol(&self) -> Protocol {
+        self.protocol.map_or(Protocol::Chain, Protocol::from)
+    }
+}
 
 fn minutes(text: &str) -> Result<f64, String> {
     let minutes = text.parse().map_err(|_| "not a number".to_string())?;
@@ -157,6 +197,9 @@ pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
             u64::from(getrandom::u32().map_err(|error| format!("cannot generate a seed: {error}"))?)
         }
     };
+    if let Some(plan) = &args.plan {
+        return planned::run(plan, seed, args.program.as_deref(), args.earlier.as_deref());
+    }
     // Create the output files first, so that a bad path fails before the run.
     let [history, page] = output::both([args.history.as_deref(), args.report.as_deref()])?;
     let dir = tempfile::Builder::new().prefix("chainring-torture-").tempdir();
@@ -204,7 +247,7 @@ fn check(args: &TortureArgs) -> Result<(), String> {
     if args.pairs.is_some() && args.nodes < 3 {
         return Err("--pairs needs three coordinators; give at least 3 --nodes".to_string());
     }
-    if Protocol::from(args.protocol) == Protocol::Chain {
+    if args.protocol() == Protocol::Chain {
         return Ok(());
     }
     match args.workload.iter().find(|workload| **workload != Workload::Registers) {
@@ -222,7 +265,7 @@ fn check(args: &TortureArgs) -> Result<(), String> {
 /// Returns the command that repeats this run's operations and faults, though not their timing.
 fn again(args: &TortureArgs, seed: u64) -> String {
     let TortureArgs { nodes, clients, minutes, program, mutant, replay, .. } = args;
-    let protocol = Protocol::from(args.protocol).name();
+    let protocol = args.protocol().name();
     let program = program.as_ref().map(|file| format!(" --program {}", file.display()));
     let mutant = mutant.as_ref().map(|name| format!(" --mutant {name:?}"));
     let replay = match (replay, args.coverage) {
@@ -264,7 +307,7 @@ fn how(args: &TortureArgs) -> Result<How, String> {
 }
 
 fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
-    let protocol = args.protocol.into();
+    let protocol = args.protocol();
     let (nodes, chains) = (Some(args.nodes), Some(args.chains).filter(|chains| *chains > 1));
     let plan = Plan { protocol, nodes, chains, resp_port: Some(0), ..Plan::default() };
     // Nodes start up to 3 s apart for each minute of the run, so that a short run stays short.
@@ -285,6 +328,7 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     let time = Duration::from_secs_f64(args.minutes * 60.0);
     let interval = if args.soak { SOAK_INTERVAL.min(time / 4) } else { Duration::ZERO };
     shared.interval = interval;
+    shared.pace = SOAK_PACE.min(interval);
     let mut clients = Clients::start(&workloads, args.clients, shared)?;
     if args.soak {
         clients.add_soak(protocol == Protocol::Chain)?;

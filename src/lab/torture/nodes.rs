@@ -92,7 +92,10 @@ impl Doors {
     }
 
     fn set(&self, cluster: &Cluster) {
-        let doors = cluster.nodes.iter().map(|node| (node.id, node.resp)).collect();
+        self.replace(cluster.nodes.iter().map(|node| (node.id, node.resp)).collect());
+    }
+
+    pub fn replace(&self, doors: Vec<(u32, SocketAddr)>) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = doors;
     }
 }

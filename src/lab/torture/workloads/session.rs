@@ -15,8 +15,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 /// How long a client waits for an answer: some give up before a node would, and some after it.
 const PATIENCE: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(8)];
 
-/// The pause before each command of a soak, which lets hours of history fit into memory.
-const PACE: Duration = Duration::from_millis(20);
+/// How often a sleeping client looks whether the run has ended.
+const POLL: Duration = Duration::from_millis(20);
 
 /// How many impossible answers are kept.
 const STRANGE: usize = 20;
@@ -34,6 +34,8 @@ pub struct Shared {
     pub patience: Duration,
     /// The time between the operators' commands of a soak; zero in any other run.
     pub interval: Duration,
+    /// The pause before each command of a client; zero unless it is set.
+    pub pace: Duration,
     doors: Doors,
     /// What each connection sets `read-policy` to.
     read_policy: Option<String>,
@@ -59,6 +61,7 @@ impl Shared {
             dir: PathBuf::new(),
             patience: Duration::ZERO,
             interval: Duration::ZERO,
+            pace: Duration::ZERO,
             stop,
             doors,
             read_policy,
@@ -92,13 +95,13 @@ impl Shared {
     pub fn sleep(&self, time: Duration) {
         let start = Instant::now();
         while !self.stop.load(Relaxed) && start.elapsed() < time {
-            thread::sleep(PACE);
+            thread::sleep(POLL);
         }
     }
 
-    /// In a soak, waits before a command.
+    /// Waits before a command.
     pub fn pace(&self) {
-        thread::sleep(PACE.min(self.interval));
+        thread::sleep(self.pace);
     }
 
     /// Allocates a new process number for the history.

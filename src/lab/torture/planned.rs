@@ -1,0 +1,195 @@
+//! `torture --plan`: runs a text file of timed faults and operators' commands on simulated hosts,
+//! then repairs the cluster as the manual says, and judges the run. `sim/plans.md` describes it.
+
+mod commands;
+mod faults;
+mod functions;
+mod hosts;
+mod judges;
+mod ledger;
+mod monitor;
+mod plain;
+mod plan;
+mod record;
+mod repair;
+mod site;
+
+use super::Run;
+use super::clients::Clients;
+use super::verdict::Verdict;
+use super::workloads::session::{Session, Shared};
+use crate::cli::common::claims::{Claims, Evidence};
+use chainring::config::Protocol;
+use hosts::Host;
+use plan::{Action, Plan, Step};
+use record::Judge;
+use site::{Programs, Site};
+use std::path::Path;
+use std::process::ExitCode;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread::{self, Scope};
+use std::time::Duration;
+
+/// How many findings of a judge are printed.
+const SHOWN: usize = 3;
+
+const INVALID: &str = "a reply is invalid";
+
+/// Runs a plan, and judges it.
+pub fn run(
+    file: &Path,
+    seed: u64,
+    program: Option<&Path>,
+    earlier: Option<&Path>,
+) -> Result<ExitCode, String> {
+    let text = chainring::files::read_text(file);
+    let text = text.map_err(|why| format!("cannot read {}: {why}", file.display()))?;
+    let plan = Plan::parse(&text).map_err(|why| format!("{}, {why}", file.display()))?;
+    let site = Site::deploy(&plan, Programs::find(&plan, program, earlier)?, seed)?;
+    let shared = clients_of(&site);
+    let done = thread::scope(|scope| {
+        let _ending = Ending(&site, &shared);
+        scope.spawn(|| site.supervise());
+        perform(&site, &shared, scope)
+    });
+    site.shut_down().iter().for_each(|warning| say!("warning: {warning}"));
+    shared
+        .complaints()
+        .into_iter()
+        .for_each(|it| site.fail(Judge::Clients, format!("{INVALID}: {it}")));
+    judges::judge(&mut site.record());
+    let code = conclude(&site, done.is_ok());
+    done.map(|()| code).map_err(|why| match why.starts_with("line ") {
+        true => format!("{}, {why}", file.display()),
+        false => why,
+    })
+}
+
+/// Ends all threads of a run when it is dropped, also by a panic.
+struct Ending<'a>(&'a Site<'a>, &'a Shared);
+
+impl Drop for Ending<'_> {
+    fn drop(&mut self) {
+        self.0.is_over.store(true, Relaxed);
+        self.1.stop.store(true, Relaxed);
+    }
+}
+
+/// Returns what the clients of a run share.
+fn clients_of(site: &Site<'_>) -> Shared {
+    let mut shared = Shared::new(site.seed, site.start, site.doors.clone(), None);
+    shared.chains = site.first_chains;
+    shared.pace = site.plan.pace;
+    shared
+}
+
+/// Runs the plan's steps beside the clients, and then the repair.
+fn perform<'scope>(
+    site: &'scope Site<'_>,
+    shared: &'scope Shared,
+    scope: &'scope Scope<'scope, '_>,
+) -> Result<(), String> {
+    commands::prepare(site, Session::new(shared, 0))?;
+    for host in Host::all() {
+        scope.spawn(move || monitor::watch(site, host));
+    }
+    scope.spawn(|| monitor::ask_for_health(site));
+    let clients = scope.spawn(|| run_clients(site, shared));
+    let began = site.now();
+    let end = began + site.plan.length();
+    let steps = site.plan.steps.iter();
+    let steps = Vec::from_iter(steps.map(|it| scope.spawn(move || take(site, it, began, end))));
+    for step in steps {
+        step.join().map_err(|_| "a step has panicked")??;
+    }
+    site.sleep_until(end);
+    repair::repair(site)?;
+    shared.stop.store(true, Relaxed);
+    clients.join().map_err(|_| "a client has panicked")??;
+    ledger::check_all(site, Session::new(&clients_of(site), 0));
+    Ok(())
+}
+
+/// Takes one step of a plan that runs from `began` to `end`.
+fn take(site: &Site<'_>, step: &Step, began: Duration, end: Duration) -> Result<(), String> {
+    site.sleep_until(began + step.at);
+    let done = match &step.action {
+        Action::Fault(fault, lasts) => faults::inject(site, fault, &step.text, *lasts, end),
+        Action::Chore(chore) => faults::perform(site, chore, &step.text),
+        Action::Command(command) => commands::operate(site, command).map(drop),
+    };
+    done.map_err(|why| format!("line {}: {why}", step.line))
+}
+
+/// Runs all clients, from when they are let in until they are stopped.
+fn run_clients(site: &Site<'_>, shared: &Shared) -> Result<(), String> {
+    let plan = site.plan;
+    while site.record().opened.is_none() && !shared.stop.load(Relaxed) {
+        thread::sleep(Duration::from_millis(10));
+    }
+    let clients = Clients::start(&plan.workloads, plan.clients, clients_of(site))?;
+    thread::scope(|scope| {
+        for number in 0..ledger::CLIENTS {
+            scope.spawn(move || ledger::run(site, Session::new(shared, 100 + number), number));
+        }
+        if plan.protocol == Protocol::Chain {
+            scope.spawn(|| plain::run(site, Session::new(shared, 200)));
+        }
+        if plan.loads_functions {
+            scope.spawn(|| functions::run(site, [300, 301].map(|it| Session::new(shared, it))));
+        }
+    });
+    judge_workloads(site, clients);
+    Ok(())
+}
+
+/// Judges the workloads of an ordinary torture, which know of no write that may be lost.
+fn judge_workloads(site: &Site<'_>, clients: Clients) {
+    let (seen, histories, complaints) = clients.stop();
+    complaints.into_iter().for_each(|it| site.fail(Judge::Clients, format!("{INVALID}: {it}")));
+    if site.ledger.has_forgiven() {
+        return site.pass(Judge::Clients);
+    }
+    let run = Run {
+        workloads: site.plan.workloads.clone(),
+        seen,
+        histories,
+        acts: Vec::new(),
+        views: Vec::new(),
+        healed: Ok(Duration::ZERO),
+        replayed: None,
+        complaints: Vec::new(),
+        is_traced: false,
+        exits: 1,
+    };
+    let verdict = Verdict::of(&run, None);
+    if verdict.is_right() {
+        site.pass(Judge::Clients);
+    } else if verdict.claims.with(Evidence::Failed).is_empty() {
+        say!("{verdict}");
+    } else {
+        site.fail(
+            Judge::Clients,
+            format!("a workload has a violation: {verdict}").replace('\n', "; "),
+        );
+    }
+}
+
+/// Prints what each judge has found.
+fn conclude(site: &Site<'_>, is_complete: bool) -> ExitCode {
+    let record = site.record();
+    let applies = |judge: &Judge| *judge != Judge::Plain || site.plan.protocol == Protocol::Chain;
+    let judges = Vec::from_iter(Judge::ALL.into_iter().filter(applies));
+    let mut claims = Claims::declare(&judges);
+    for judge in judges {
+        let findings = Vec::from_iter(record.findings.iter().filter(|(of, _)| *of == judge));
+        findings.iter().take(SHOWN).for_each(|(_, text)| say!("FAILED {judge}: {text}"));
+        let checks = record.checks.get(&judge).copied().unwrap_or(0);
+        claims.record(&judge.to_string(), Evidence::of(checks, !findings.is_empty()));
+    }
+    if claims.hold() && is_complete {
+        let counts = record.checks.iter().map(|(judge, count)| format!("{judge} {count}"));
+        say!("RIGHT; the checks of each judge: {}", Vec::from_iter(counts).join(", "));
+    }
+    claims.exit_code(1)
+}

@@ -1,0 +1,122 @@
+//! Judges when nodes have to serve.
+
+use crate::lab::torture::planned::hosts::Host;
+use crate::lab::torture::planned::record::{Node, Record, Span, Target, View};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How soon writes have to resume, and the distance between the times at which that is checked.
+const RESUME: Duration = Duration::from_secs(5);
+const STRIDE: Duration = Duration::from_millis(500);
+
+/// How long before and after `HEALTHY` nothing may have changed, for that verdict to be judged.
+pub const STEADY: Duration = Duration::from_secs(3);
+
+/// The faults under which a healthy node may answer too late for the monitor.
+const SLOW: [&str; 7] = ["delay", "loss", "rate", "reorder", "slow", "stalls", "sync-time"];
+
+/// Checks that a node serves within [`RESUME`] whenever it belongs to a quorum: sound nodes that
+/// all reach each other, and have a majority of the coordinators and enough members of each chain.
+pub fn resumes(record: &Record) -> Vec<Option<String>> {
+    let times = std::iter::successors(record.opened, |time| Some(*time + STRIDE));
+    let spans = times.map(|began| Span { began, ended: began + RESUME });
+    let mut checks = Vec::new();
+    let mut blamed = BTreeSet::new();
+    for span in spans.take_while(|span| span.ended <= record.ended) {
+        let sound = record.nodes.iter().filter(|(_, node)| is_sound(record, node, span));
+        let sound = Vec::from_iter(sound.map(|(id, node)| (*id, node.host)));
+        for &(id, host) in &sound {
+            if record.has_served(id, span) {
+                checks.push(None);
+            } else if is_in_quorum(record, id, &sound, span) && blamed.insert(id) {
+                let (faults, began) = (record.beside(span), span.began);
+                checks.push(Some(format!(
+                    "a node of a quorum does not serve beside {faults}: node {id} on {host}, for \
+                     {RESUME:?} from {began:.1?}"
+                )));
+            }
+        }
+    }
+    checks
+}
+
+fn is_sound(record: &Record, node: &Node, span: Span) -> bool {
+    let targets = [Target::Host(node.host), Target::Process(node.host)];
+    node.listed.covers(span)
+        && node.processes.iter().any(|process| process.covers(span))
+        && !record.faults.iter().any(|it| targets.contains(&it.target) && it.span.overlaps(span))
+}
+
+fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> bool {
+    let has_fault = |one: Host, other: Host| {
+        let strikes = |it: &Target| matches!(it, Target::Links(from, to) if *from == one && to.contains(&other));
+        record.faults.iter().any(|fault| fault.span.overlaps(span) && strikes(&fault.target))
+    };
+    let listed = record.nodes.values().filter(|node| node.listed.overlaps(span));
+    let chains = BTreeSet::from_iter(listed.map(|node| node.chain));
+    let views = chains.iter().map(|chain| views_during(record, *chain, span));
+    let Some(views) = views.collect::<Option<Vec<_>>>() else { return false };
+    let has_role = |view: &&View| view.members.contains(&id) || view.coordinators.contains(&id);
+    let is_quorum = |nodes: &[(u32, Host)]| {
+        let has = |node: &&u32| nodes.iter().any(|(id, _)| id == *node);
+        let suffices = |view: &&View| {
+            2 * view.coordinators.iter().filter(has).count() > view.coordinators.len()
+                && view.members.iter().filter(has).count() >= view.needed
+        };
+        has(&&id)
+            && views.iter().flatten().all(suffices)
+            && nodes.iter().all(|one| nodes.iter().all(|other| !has_fault(one.1, other.1)))
+    };
+    let subset = |bits: u32| {
+        Vec::from_iter((0..).zip(sound).filter(|(bit, _)| bits >> bit & 1 == 1).map(|it| *it.1))
+    };
+    views.iter().any(|of_chain| of_chain.iter().all(has_role))
+        && (1..1 << sound.len()).any(|bits| is_quorum(&subset(bits)))
+}
+
+/// Lists the views that a chain had during a time, unless none was known at its start.
+fn views_during(record: &Record, chain: u32, span: Span) -> Option<Vec<&View>> {
+    let views = record.views.get(&chain)?;
+    let first = views.iter().rposition(|(seen, _)| *seen <= span.began)?;
+    Some(views[first..].iter().filter(|(seen, _)| *seen <= span.ended).map(|it| &it.1).collect())
+}
+
+/// Checks that all nodes served around each `HEALTHY`, but for those that an operator took out.
+pub fn is_healthy_only_if_serving(record: &Record) -> Vec<Option<String>> {
+    let is_taken_out = |id: u32| {
+        let names = ["leave", "forget", "replace"];
+        record
+            .commands
+            .iter()
+            .filter(|it| !record.is_refused(it))
+            .any(|it| names.iter().any(|name| it.number_after(name) == Some(id)))
+    };
+    let check = |span: Span| {
+        let mut nodes = record.nodes.iter().filter(|(_, node)| node.listed.covers(span));
+        let (id, _) =
+            nodes.find(|(id, _)| !record.has_served(**id, span) && !is_taken_out(**id))?;
+        let (faults, time) = (record.beside(span), span.began + STEADY);
+        Some(format!(
+            "a node does not serve while HEALTHY, beside {faults}: node {id}, at {time:.1?}"
+        ))
+    };
+    steady_verdicts(record, record.ended).into_iter().map(check).collect()
+}
+
+pub fn has_steady_verdict(record: &Record, now: Duration) -> bool {
+    !steady_verdicts(record, now).is_empty()
+}
+
+/// Lists the times around each `HEALTHY` in which nothing has changed, and nothing was slow.
+fn steady_verdicts(record: &Record, until: Duration) -> Vec<Span> {
+    let changes = record.changes();
+    let around =
+        |it: &Span| Span { began: it.began.saturating_sub(STEADY), ended: it.ended + STEADY };
+    let is_steady = |span: &Span| {
+        record.opened.is_some_and(|opened| opened <= span.began)
+            && span.ended <= until
+            && changes.range(span.began..=span.ended).next().is_none()
+            && !record.faults.iter().any(|it| it.span.overlaps(*span) && SLOW.contains(&&*it.kind))
+    };
+    record.healthy.iter().map(around).filter(is_steady).collect()
+}

@@ -1,0 +1,235 @@
+//! What follows a plan: an operator mends the cluster as the manual says, and then all hosts lose
+//! their power.
+
+use super::commands::{self, SAVED, install_added, without_majority};
+use super::faults;
+use super::hosts::Host;
+use super::judges::{self, CALM, STEADY};
+use super::monitor::{self, LOOK};
+use super::plan::{self, Action, Chore};
+use super::record::{Command, Judge, Node, Span};
+use super::site::{self, Site};
+use std::collections::BTreeSet;
+use std::thread;
+use std::time::Duration;
+
+/// How long the cluster may take to become healthy, and the pause between two attempts.
+const HEAL: Duration = Duration::from_secs(40);
+const AGAIN: Duration = Duration::from_secs(1);
+
+/// How long an operator waits for a restarted node to serve.
+const RESTART: Duration = Duration::from_secs(5);
+
+/// The commands that the manual says to run again if they are interrupted.
+const REPEATED: [&str; 9] = [
+    "join",
+    "leave",
+    "coordinators",
+    "replace",
+    "forget",
+    "recover",
+    "chains move",
+    "chains remove",
+    "move",
+];
+
+/// Repairs the cluster, and checks that it settles and survives a power cut.
+pub fn repair(site: &Site<'_>) -> Result<(), String> {
+    site.note("the plan is over");
+    // Nodes that the plan has kept down need a moment to start.
+    thread::sleep(AGAIN);
+    finish_commands(site)?;
+    let last_change = site.record().changes().last().copied().unwrap_or_default();
+    site.sleep_until(last_change + CALM + LOOK);
+    restart_where_needed(site)?;
+    if !heal(site, Judge::Settles, "after the plan")? {
+        return Ok(());
+    }
+    check_agreement(site);
+    site.note("all hosts lose their power");
+    let hosts = site.running();
+    let cut = |host: Host| faults::cut_power(site, host, "some", || thread::sleep(LOOK));
+    thread::scope(|scope| {
+        let cuts = Vec::from_iter(hosts.iter().map(|host| scope.spawn(|| cut(*host))));
+        cuts.into_iter().try_for_each(|it| it.join().map_err(|_| "a power cut has panicked")?)
+    })?;
+    thread::sleep(LOOK);
+    let has_healed = heal(site, Judge::Durable, "after a power cut of all hosts")?;
+    if has_healed {
+        thread::sleep(2 * LOOK);
+        check_last_move(site);
+        ask_in_calm(site);
+    }
+    site.record().has_healed = has_healed;
+    Ok(())
+}
+
+/// Repeats the commands that were interrupted, and the restore that clients wait for.
+fn finish_commands(site: &Site<'_>) -> Result<(), String> {
+    let all = site.record().commands.clone();
+    for (index, command) in all.iter().enumerate() {
+        let Command { host, words, code, .. } = command;
+        let is_repeated = |it: &Command| it.words == *words && it.code == Some(0);
+        // A disk's fault can interrupt a command too.
+        let is_interrupted =
+            code.is_none() || *code == Some(1) && site.with(*host, |it| it.had_disk_fault);
+        let is_left = is_interrupted && !all[index + 1..].iter().any(is_repeated);
+        if is_left && REPEATED.iter().any(|name| command.is(name)) {
+            commands::run(site, *host, &words.join(" "))?;
+        } else if command.is("chains add") {
+            install_added(site, *host, true);
+        }
+    }
+    if site.record().opened.is_none() {
+        heal(site, Judge::Settles, "before the restore")?;
+        let host = site.running().last().copied().unwrap_or(Host::MAIN);
+        commands::run(site, host, &format!("restore {SAVED} --into cluster.toml"))?;
+    }
+    if site.record().opened.is_none() {
+        site.fail(Judge::Commands, "an interrupted restore cannot be finished".into());
+    }
+    Ok(())
+}
+
+/// Restarts the nodes one at a time, if an upgrade, an edit, a zone or a chain calls for that.
+fn restart_where_needed(site: &Site<'_>) -> Result<(), String> {
+    let is_edit = |it: &plan::Step| {
+        matches!(it.action, Action::Chore(Chore::Edit(..) | Chore::CopyFile { .. }))
+    };
+    let asks =
+        |it: &Command| ["chains add", "chains remove", "move"].iter().any(|name| it.is(name));
+    if !site.plan.is_earlier
+        && !site.plan.steps.iter().any(is_edit)
+        && !site.record().commands.iter().any(asks)
+    {
+        return Ok(());
+    }
+    for host in site.running() {
+        site.note(&format!("the node on {host} is restarted"));
+        faults::upgrade(site, host)?;
+        let since = Span::since(site.now());
+        let id = site.with(host, |it| it.node.as_ref().map_or(0, |node| node.id));
+        while site.now() < since.began + RESTART && !site.record().has_served(id, since) {
+            thread::sleep(LOOK);
+        }
+    }
+    Ok(())
+}
+
+/// Replaces the lost nodes, and waits for `HEALTHY`. Returns whether that came.
+fn heal(site: &Site<'_>, judge: Judge, when: &str) -> Result<bool, String> {
+    let deadline = site.now() + HEAL;
+    loop {
+        let refusal = replace_lost_nodes(site)?;
+        let host = site.running().last().copied().unwrap_or(Host::MAIN);
+        let Err(status) = monitor::status(site, host) else {
+            site.pass(judge);
+            return Ok(true);
+        };
+        if site.now() >= deadline {
+            say!("{status}");
+            let verdict = status.lines().next().unwrap_or_default();
+            let finding = match refusal {
+                Some(refusal) => format!("a lost node cannot be replaced {when}: {refusal}"),
+                None => format!("the cluster is not healthy {when}: {verdict}"),
+            };
+            site.fail(judge, finding);
+            return Ok(false);
+        }
+        thread::sleep(if refusal.is_some() { 3 * AGAIN } else { AGAIN });
+    }
+}
+
+/// Follows `docs/operating/recovery.md` for each node that is gone. Returns a refusal.
+fn replace_lost_nodes(site: &Site<'_>) -> Result<Option<String>, String> {
+    let running = site.running();
+    let listed = Vec::from_iter(site.record().listed().map(|(id, it)| (id, it.host, it.chain)));
+    let mut refusal = None;
+    for &(id, host, chain) in listed.iter().filter(|it| site.with(it.1, |it| it.is_gone)) {
+        let is_survivor = |it: &&(u32, Host, u32)| it.2 == chain && running.contains(&it.1);
+        let survivors = Vec::from_iter(listed.iter().filter(is_survivor));
+        let Some(&&(survivor, from, _)) = survivors.last() else { continue };
+        if without_majority(site).contains(&chain) {
+            commands::run(site, from, "recover --yes")?;
+        }
+        let (is_ring, view) = {
+            let record = site.record();
+            (record.is_ring, record.view(chain).cloned().unwrap_or_default())
+        };
+        let members = survivors.iter().filter(|it| view.members.contains(&it.0)).count();
+        if members == 0 && !is_ring {
+            for member in view.members.iter().skip(1) {
+                commands::run(site, from, &format!("force-remove {member} --yes"))?;
+            }
+            commands::run(
+                site,
+                from,
+                &format!("force-remove --from {survivor} --accept-loss --yes"),
+            )?;
+        } else if members < view.needed && is_ring {
+            commands::run(site, from, "force-remove --all --yes")?;
+        }
+        let line = format!("replace {id} --from {}:7000 --udp {}:7000", from.ip(), host.ip());
+        let Some(done) = commands::run(site, host, &line)? else { continue };
+        if done.output.contains("was removed already") {
+            site.unlist(id);
+        } else if done.code != Some(0) {
+            if done.output.contains("set min-copies") {
+                site::edit(host, &plan::setting("min-copies", &view.needed.to_string())?)?;
+            }
+            refusal = done.output.lines().last().map(String::from);
+        }
+    }
+    Ok(refusal)
+}
+
+/// Checks that the members of a healthy cluster know its newest views, and the same chains.
+fn check_agreement(site: &Site<'_>) {
+    thread::sleep(4 * LOOK);
+    let mut record = site.record();
+    let chains = BTreeSet::from_iter(record.listed().map(|(_, node)| node.chain)).len();
+    let differs = |(id, node): (u32, &Node)| {
+        let newest = record.view(node.chain).filter(|it| it.members.contains(&id))?;
+        let report = record.reports.get(&id)?;
+        if report.chains != chains {
+            return Some(format!(
+                "a node knows other chains: node {id} has {} of {chains}",
+                report.chains
+            ));
+        }
+        let (own, newest) = (report.view.epoch, newest.epoch);
+        (own != newest)
+            .then(|| format!("a node has an old view: node {id} has {own}, not {newest}"))
+    };
+    let finding = record.listed().find_map(differs);
+    record.check(Judge::Settles, finding);
+}
+
+/// Runs `status` in a calm time, unless the run has had a verdict that can be judged.
+fn ask_in_calm(site: &Site<'_>) {
+    if !judges::has_steady_verdict(&site.record(), site.now()) {
+        thread::sleep(STEADY);
+        _ = monitor::status(site, site.running().last().copied().unwrap_or(Host::MAIN));
+        thread::sleep(STEADY + LOOK);
+    }
+}
+
+/// Checks where the keys of the last `chains move` are, unless they may have moved again.
+fn check_last_move(site: &Site<'_>) {
+    let all = site.record().commands.clone();
+    let all = Vec::from_iter(all.iter().filter(|it| it.is("chains")));
+    let Some((last, earlier)) = all.split_last() else { return };
+    let (Some(to), Some(prefix)) = (last.after("--to"), last.after("--prefix")) else { return };
+    let is_alone = earlier.iter().all(|it| it.span.ended < last.span.began);
+    let is_partial =
+        last.words.iter().any(|it| ["--slots", "--db", "--check"].contains(&it.as_str()));
+    if last.code != Some(0) || !is_alone || is_partial || site.ledger.has_forgiven() {
+        return;
+    }
+    let host = site.running().last().copied().unwrap_or(Host::MAIN);
+    let said = host.run(&site.programs.current, &["chains", "--key", prefix]);
+    let said = said.unwrap_or_else(|why| why);
+    let finding = format!("keys have not moved: after {last}, `chains --key` says {}", said.trim());
+    site.record()
+        .check(Judge::Commands, (!said.starts_with(&format!("chain {to},"))).then_some(finding));
+}
