@@ -11,6 +11,7 @@ cargo xtask sim [OPTION...] PROGRAM [ARGUMENT...]
   --control LINE             run a line of the control language first; may be repeated
   --time-limit SECONDS       fail after this much simulated time [default: 86400]
   --real-time-limit SECONDS  fail after this much real time [default: 600]
+  --input FILE               copy this to /dev/shm/.sim/input, so that its path changes no hash
   --keep DIRECTORY           copy the hosts' disks there at the end; it must be new or empty
   --trace FILE               list each system call there, with the hash so far
 
@@ -24,6 +25,7 @@ pub struct Options {
     pub control: String,
     pub time_limit: Duration,
     pub real_time_limit: Duration,
+    pub input: Option<PathBuf>,
     pub keep: Option<PathBuf>,
     pub trace: Option<PathBuf>,
     pub program: OsString,
@@ -38,6 +40,7 @@ impl Options {
             control: String::new(),
             time_limit: Duration::from_secs(86_400),
             real_time_limit: Duration::from_secs(600),
+            input: None,
             keep: None,
             trace: None,
             program: OsString::new(),
@@ -54,6 +57,7 @@ impl Options {
                 "--control" => options.control += &format!("{}\n", value()?.display()),
                 "--time-limit" => options.time_limit = seconds(name, &value()?)?,
                 "--real-time-limit" => options.real_time_limit = seconds(name, &value()?)?,
+                "--input" => options.input = Some(value()?.into()),
                 "--keep" => options.keep = Some(value()?.into()),
                 "--trace" => options.trace = Some(value()?.into()),
                 _ => return Err(format!("there is no option {name}")),

@@ -14,6 +14,8 @@ mod disks;
 mod harness;
 #[path = "simulator/launcher.rs"]
 mod launcher;
+#[path = "simulator/plans.rs"]
+mod plans;
 #[path = "simulator/power.rs"]
 mod power;
 #[path = "simulator/processors.rs"]

@@ -17,6 +17,7 @@ cargo xtask mutate STEP       mutate the protocols, and see whether a check noti
 cargo xtask functions         find the functions of model/ that nodes execute and models do not
 cargo xtask measure WHAT      measure clusters, stores or the failure detector
 cargo xtask sim PROGRAM       run a program in the deterministic simulator; see `sim --help`
+cargo xtask search            run clusters there under faults and operators; see `search --help`
 cargo xtask release COMMIT PROGRAM
                               record what a release offers, for the tests of later versions";
 
@@ -28,6 +29,7 @@ fn main() -> ExitCode {
         Some(("functions", rest)) => functions::command(rest).map_err(Into::into),
         Some(("measure", rest)) => measure::command(rest),
         Some(("sim", rest)) => simulate(rest),
+        Some(("search", rest)) => search(rest),
         Some(("release", rest)) => release::command(rest),
         Some(("help" | "--help" | "-h", _)) => {
             println!("{USAGE}");
@@ -49,6 +51,18 @@ fn main() -> ExitCode {
 fn simulate(arguments: &[String]) -> Anything<()> {
     let mut launcher = cargo(&["run", "--quiet", "--package", "chainring-sim", "--"]);
     Err(launcher.args(arguments).current_dir(std::env::current_dir()?).exec().into())
+}
+
+/// Replaces this process by the search, which gets today's program unless it is given another.
+fn search(arguments: &[String]) -> Anything<()> {
+    run(&mut cargo(&["build", "--quiet", "--package", "chainring-sim"]))?;
+    let mut search = cargo(&["run", "--quiet", "--package", "chainring-sim"]);
+    search.args(["--bin", "chainring-search", "--"]);
+    let needs_none = ["--torture", "--print", "--help", "-h"];
+    if !arguments.iter().any(|word| needs_none.contains(&word.as_str())) {
+        search.arg("--torture").arg(program()?);
+    }
+    Err(search.args(arguments).current_dir(std::env::current_dir()?).exec().into())
 }
 
 /// The workspace.

@@ -27,8 +27,10 @@ pub fn supervise(options: &Options, library: &Path) -> Result<u8, String> {
     system::end_with_parent().context("the supervisor cannot be tied to the launcher")?;
     check_destinations(options)?;
     let library = fs::read(library).context(library.display())?;
+    let input = options.input.as_ref().map(|path| fs::read(path).context(path.display()));
+    let input = input.transpose()?.unwrap_or_default();
     mount().context("the simulator needs to mount /proc and /dev/shm in its namespace")?;
-    write_files(options, &library).context("the simulation's files cannot be written")?;
+    write_files(options, &library, &input).context("the simulation's files cannot be written")?;
     fix_surroundings().context("the simulator needs to fix addresses and resource limits")?;
     // Threads take process numbers, so all of them start before the program does.
     let (output, output_copier) = forward(io::stdout()).context("there is no pipe")?;
@@ -75,11 +77,12 @@ fn mount() -> io::Result<()> {
     system::mount(c"tmpfs", c"/dev/shm", 0)
 }
 
-fn write_files(options: &Options, library: &[u8]) -> io::Result<()> {
+fn write_files(options: &Options, library: &[u8], input: &[u8]) -> io::Result<()> {
     fs::create_dir(shared(""))?;
     // The length of the library's path moves the stack, so it is the same for every checkout.
     fs::write(shared("libsim.so"), library)?;
     fs::write(shared("setup"), &options.control)?;
+    fs::write(shared("input"), input)?;
     fs::write(shared("control"), "")?;
     fs::write(shared("descriptor"), "")?;
     if let Some(trace) = &options.trace {

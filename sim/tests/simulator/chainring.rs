@@ -9,7 +9,7 @@ use std::{env, fs};
 
 const HOSTS: [(&str, &str); 3] = [("a", A), ("b", B), ("c", C)];
 
-fn program() -> String {
+pub fn program() -> String {
     env::var("CHAINRING").expect("set CHAINRING to the absolute path of an optimized `chainring`")
 }
 
