@@ -16,7 +16,7 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 150
     # .ci/tools installs Debian's packages as root. Tests create network namespaces, mount small file
     # systems, keep stores in /dev/shm, and leave orphans that an init process has to reap.
     container:
@@ -48,4 +48,4 @@ jobs:
           apt-get install -y -qq python3-venv
           python3 -m venv /opt/venv
           echo /opt/venv/bin >>"$GITHUB_PATH"
-      - run: .ci/run
+      - run: .ci/run full
