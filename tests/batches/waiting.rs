@@ -194,6 +194,20 @@ fn a_subscription_has_exactly_the_messages_acknowledged_while_it_stood() {
     head.hears("nil");
 }
 
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_message_does_not_overtake_the_reply_to_its_own_publish() {
+    let cluster = Cluster::start(3);
+    await_limits(&cluster);
+    let mut client = Client::of(&cluster, 0);
+    for _ in 0..100 {
+        client.send("SUBSCRIBE c; PUBLISH c own; UNSUBSCRIBE c");
+        for reply in ["[subscribe c 1]", "1", "[message c own]", "[unsubscribe c 0]"] {
+            client.hears(reply);
+        }
+    }
+}
+
 /// Celery waits for a result in this way.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]

@@ -102,7 +102,9 @@ impl Connection {
             return false;
         }
         let before_blocked = self.slots.len().saturating_sub(self.blocking.is_some().into());
-        if self.mail_behind.is_none() {
+        // `UNSUBSCRIBE` may have taken the messages that were waiting.
+        if self.mail_behind.is_none() || !listener.has_marked() {
+            self.mail_behind = None;
             listener.mark();
         }
         if self.first < *self.mail_behind.get_or_insert(self.first + before_blocked as u64) {
@@ -117,7 +119,7 @@ impl Connection {
         }
         let before = self.out.len();
         while self.out.len() < max
-            && (ahead == 0 || listener.has_marked())
+            && (before_blocked == 0 || listener.has_marked())
             && let Some(message) = listener.take()
         {
             message.encode_push(self.client.protocol() == Protocol::Resp3, &mut self.out);
