@@ -100,11 +100,15 @@ pub fn is_inside() -> bool {
     env::var_os(CONTROL).is_some()
 }
 
-/// Returns the command that runs the calling test in the simulator. `CHAINRING_SIM_SEED` chooses
-/// another seed than 1.
+/// Returns the tests' seed, which is 1 unless `CHAINRING_SIM_SEED` chooses another.
+pub fn seed() -> String {
+    env::var("CHAINRING_SIM_SEED").unwrap_or("1".into())
+}
+
+/// Returns the command that runs the calling test in the simulator.
 pub fn this_test() -> Command {
     let mut command = launcher();
-    command.args(["--seed", &env::var("CHAINRING_SIM_SEED").unwrap_or("1".into())]);
+    command.args(["--seed", &seed()]);
     command.arg(env::current_exe().unwrap()).args(["--ignored", "--nocapture", "--exact"]);
     command.arg(thread::current().name().expect("a test's thread has the test's name"));
     command

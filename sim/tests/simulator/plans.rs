@@ -1,7 +1,7 @@
 //! `torture --plan` and the search. Each judge has a planted fault that fails it.
 
 use crate::chainring::program;
-use crate::harness::{Run, Scratch};
+use crate::harness::{Run, Scratch, seed};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -22,7 +22,7 @@ fn planted(scratch: &Scratch, steps: &str, script: &str) -> Command {
     fs::write(&wrapper, format!("#!/bin/sh\n{script}\nexec '{}' \"$@\"\n", program())).unwrap();
     fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).unwrap();
     let mut command = search(scratch);
-    command.args(["--seeds", "1", "--plan"]).arg(plan).arg("--program").arg(wrapper);
+    command.args(["--seeds", &seed(), "--plan"]).arg(plan).arg("--program").arg(wrapper);
     command
 }
 
@@ -43,9 +43,17 @@ fn the_plans_of_the_repository_pass() {
     assert!(!plans.is_empty());
     for plan in plans {
         let scratch = Scratch::new("plans");
-        let run = Run::of_success(search(&scratch).args(["--seeds", "1", "--plan"]).arg(&plan));
-        assert!(!run.output.contains("skipped"), "{}\n{}", plan.display(), run.output);
+        let run = Run::of_success(search(&scratch).args(["--seeds", &seed(), "--plan"]).arg(&plan));
+        let is_whole = !run.output.contains("skipped") && !run.output.contains(": exit 1");
+        assert!(is_whole, "{}\n{}", plan.display(), run.output);
     }
+}
+
+#[test]
+#[ignore = "needs the simulator and CHAINRING: run `.ci/sim`"]
+fn drawn_crashes_and_power_cuts_find_nothing() {
+    let kinds = ["--only", "kill,stop,pause,power-off,outage", "--seeds", "0..4"];
+    Run::of_success(search(&Scratch::new("seeds")).args(kinds));
 }
 
 #[test]

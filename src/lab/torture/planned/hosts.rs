@@ -70,7 +70,7 @@ impl Host {
         let child =
             self.spawn(command.args(words).stdout(Stdio::piped()).stderr(Stdio::piped()))?;
         let pid = Pid::from_child(&child);
-        let (ended, has_ended) = mpsc::channel::<()>();
+        let (ended, has_ended) = mpsc::sync_channel::<()>(0);
         let done = thread::scope(|scope| {
             scope.spawn(move || {
                 if has_ended.recv_timeout(PATIENCE) == Err(RecvTimeoutError::Timeout) {
