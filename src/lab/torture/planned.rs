@@ -13,6 +13,7 @@ mod plan;
 mod record;
 mod repair;
 mod site;
+mod writers;
 
 use super::Run;
 use super::clients::Clients;
@@ -106,7 +107,7 @@ fn perform<'scope>(
     repair::repair(site)?;
     shared.stop.store(true, Relaxed);
     clients.join().map_err(|_| "a client has panicked")??;
-    ledger::check_all(site, Session::new(&clients_of(site), 0));
+    writers::check_all(site, Session::new(&clients_of(site), 0));
     Ok(())
 }
 
@@ -129,8 +130,8 @@ fn run_clients(site: &Site<'_>, shared: &Shared) -> Result<(), String> {
     }
     let clients = Clients::start(&plan.workloads, plan.clients, clients_of(site))?;
     thread::scope(|scope| {
-        for number in 0..ledger::CLIENTS {
-            scope.spawn(move || ledger::run(site, Session::new(shared, 100 + number), number));
+        for number in 0..writers::CLIENTS {
+            scope.spawn(move || writers::run(site, Session::new(shared, 100 + number), number));
         }
         if plan.protocol == Protocol::Chain {
             scope.spawn(|| plain::run(site, Session::new(shared, 200)));

@@ -2,10 +2,10 @@
 
 use super::faults;
 use super::hosts::{Host, PATIENCE, control};
-use super::ledger;
 use super::plan::{self, Interruption, named_host};
 use super::record::{Command, Judge, Span, Target};
 use super::site::{Site, TICK};
+use super::writers;
 use crate::cli::common::file::{self, CLUSTER_FILE};
 use crate::lab::torture::workloads::session::Session;
 use std::fs::{self, File};
@@ -25,7 +25,7 @@ pub fn prepare(site: &Site<'_>, session: Session<'_>) -> Result<(), String> {
     thread::sleep(Duration::from_secs(2));
     if site.plan.restores {
         let back_up = || Host::MAIN.run(&program, &["backup", SAVED]).map(drop);
-        return ledger::fill_and_flush(site, session, back_up);
+        return writers::fill_and_flush(site, session, back_up);
     }
     site.record().opened = Some(site.now());
     Ok(())
@@ -67,7 +67,7 @@ pub fn operate(site: &Site<'_>, planned: &plan::Command) -> Result<Option<Comman
     let before = command.is("backup").then(|| site.ledger.entries());
     site.ledger.forgive_if(may_lose, || execute(site, &mut command, planned.interruption))?;
     if let Some(before) = before.filter(|_| command.code == Some(0)) {
-        ledger::check_backup(site, &command, &before);
+        writers::check_backup(site, &command, &before);
     }
     Ok(Some(command))
 }

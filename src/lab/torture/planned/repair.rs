@@ -161,11 +161,8 @@ fn replace_lost_nodes(site: &Site<'_>) -> Result<Option<String>, String> {
             for member in view.members.iter().skip(1) {
                 commands::run(site, from, &format!("force-remove {member} --yes"))?;
             }
-            commands::run(
-                site,
-                from,
-                &format!("force-remove --from {survivor} --accept-loss --yes"),
-            )?;
+            let line = format!("force-remove --from {survivor} --accept-loss --yes");
+            commands::run(site, from, &line)?;
         } else if members < view.needed && is_ring {
             commands::run(site, from, "force-remove --all --yes")?;
         }
