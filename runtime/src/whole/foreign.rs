@@ -1,4 +1,4 @@
-//! Notices that another process has saved to a file, by the checksums that this one reads and saves.
+//! Notices that another process has saved to a file, by the checksums that this one has seen.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

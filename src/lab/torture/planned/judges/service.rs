@@ -49,7 +49,10 @@ fn is_sound(record: &Record, node: &Node, span: Span) -> bool {
 
 fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> bool {
     let has_fault = |one: Host, other: Host| {
-        let strikes = |it: &Target| matches!(it, Target::Links(from, to) if *from == one && to.contains(&other));
+        let strikes = |target: &Target| match target {
+            Target::Links(from, to) => *from == one && to.contains(&other),
+            _ => false,
+        };
         record.faults.iter().any(|fault| fault.span.overlaps(span) && strikes(&fault.target))
     };
     let listed = record.nodes.values().filter(|node| node.listed.overlaps(span));
