@@ -99,7 +99,7 @@ use checkpoint::{Checkpointer, InactiveFile, Save, Shared};
 pub use file::delay_syncs;
 use file::{BLOCK, JournalFile, RECORD_HEADER};
 use part::NewPart;
-use plan::Plan;
+use plan::{Demand, Plan};
 pub use recovery::stores_of;
 use slices::Copied;
 
@@ -256,9 +256,9 @@ where
         Self::open_within(dir, stores, &[], options, None)
     }
 
-    /// Works like [`open`](Self::open). With `memory`, a large store's checkpoints outgrow the
-    /// `options` within so many bytes, and the caller must heed the [`Pressure`]. The journal
-    /// forgets the `retired` stores, which must be its last ones.
+    /// Works like [`open`](Self::open). With `memory`, the checkpoints of a large or busy store
+    /// outgrow the `options` within so many bytes, and the caller must heed the [`Pressure`]. The
+    /// journal forgets the `retired` stores, which must be its last ones.
     #[doc(hidden)]
     pub fn open_within(
         dir: &Path,
@@ -281,7 +281,7 @@ where
         let shared = Arc::new(shared);
         let switched = Instant::now();
         let (room, submitted) = (FreeSpace(Arc::default()), Arc::clone(&shared));
-        let checkpointer = Checkpointer {
+        let mut checkpointer = Checkpointer {
             stores,
             shared: submitted,
             journal,
@@ -289,6 +289,7 @@ where
             switched,
             room: room.clone(),
             memory: memory.unwrap_or(0),
+            demand: Demand::default(),
             copied: Copied::FIRST.into(),
         };
         checkpointer.grow_ahead()?;
@@ -545,7 +546,7 @@ where
 
 impl<K, V> Drop for Journal<K, V> {
     /// Runs a last checkpoint, so that the next start has nothing to replay, and closes the stores.
-    /// A checkpoint that has grown with its store gets only half of [`JournalOptions::lag`].
+    /// A checkpoint that has waited for a full file gets only half of [`JournalOptions::lag`].
     fn drop(&mut self) {
         self.shared.end();
         if let Some(checkpointer) = self.checkpointer.take() {

@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::file::{BLOCK, Header, JournalFile};
-use super::plan::Plan;
+use super::plan::{Demand, Plan};
 use super::slices::Copied;
 use super::{Activity, FreeSpace, JournalOptions};
 use crate::allocator::{keep_malloc_memory, release, release_malloc_memory};
@@ -247,6 +247,7 @@ pub(super) struct Checkpointer<K, V> {
     pub room: FreeSpace,
     /// The memory within which checkpoints may grow.
     pub memory: usize,
+    pub demand: Demand,
     pub copied: Cell<Copied>,
 }
 
@@ -314,6 +315,10 @@ where
         let was_behind = is_all && self.shared.is_behind.swap(false, Ordering::Relaxed);
         if !self.apply(work.saves, work.left.is_some(), was_behind)? {
             return Ok(false);
+        }
+        if let Some(left) = &work.left {
+            let took = self.switched.elapsed();
+            self.demand.note_full_file(self.options.most, left.header.size, took);
         }
         self.grow_ahead()?;
         // LMDB now has every record of the full journal file, so the file can be recycled.
@@ -395,7 +400,7 @@ where
 
     /// Grows the stores' LMDB memory maps before they fill up, and publishes the free space of the
     /// largest store, which is the store expected to grow. Also plans the next checkpoint.
-    pub fn grow_ahead(&self) -> Result<(), DiskError> {
+    pub fn grow_ahead(&mut self) -> Result<(), DiskError> {
         let (usual, mut largest) = (self.options.most, (0, 0));
         // Space for what longer files hold is taken now, before another program can fill the disk.
         let waiting = 2 * self.shared.plan().bytes.saturating_sub(usual) as u64;
@@ -410,7 +415,10 @@ where
         // All commits wait for an upgrade, so none may find a long checkpoint under way.
         let is_upgraded = self.stores.iter().all(|store| store.marked_format() == FORMAT);
         let memory = if is_upgraded { self.memory } else { 0 };
-        let plan = Plan::new(usual, memory, leaves, largest.1, growth_limit(&self.shared.dir, 0));
+        self.demand.leaves = leaves;
+        self.demand.note_age(self.switched.elapsed());
+        let disk = growth_limit(&self.shared.dir, 0);
+        let plan = Plan::new(usual, memory, self.demand, largest.1, disk);
         self.stores.iter().for_each(|store| store.published().size_tables(plan.bytes / 4));
         self.shared.lock().plan = plan;
         self.room.0.store(largest.1, Ordering::Relaxed);

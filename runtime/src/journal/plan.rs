@@ -2,16 +2,20 @@
 //!
 //! LMDB writes a whole page for a changed row, so random writes are cheap only if several of them
 //! share each leaf. A journal file therefore grows to half the size of the largest store's leaves.
+//! It also grows with the rate of writes, since a checkpoint stores only the last write of each key.
 //!
 //! # When a checkpoint starts
 //!
 //! With a node's options, a checkpoint starts after four seconds, or when a file is full: at
-//! 32 MiB, or 131,072 writes. A store is *large* if its leaves take more than 32 MiB. From feature
-//! level 3 on, a file then grows, and holds a write for each 256 bytes.
+//! 32 MiB, or 131,072 writes. From feature level 3 on, a file can grow beyond that, and then holds a
+//! write for each 256 bytes. It grows in two cases:
 //!
-//! With at least 1 GiB of room, a large store's checkpoint waits until a file is full, four seconds
-//! pass without a write, or 256 seconds in all. A node that stops gives it two seconds, and replays
-//! the rest at its next start.
+//! - A store is *large*: its leaves take more than 32 MiB.
+//! - A file fills within eight seconds. It then doubles, up to 128 MiB, until one lasts a minute.
+//!
+//! With at least 1 GiB of room, a checkpoint then waits until a file is full, four seconds pass
+//! without a write, or 256 seconds in all. A node that stops gives it two seconds, and replays the
+//! rest at its next start.
 //!
 //! # The bounds of a file
 //!
@@ -24,13 +28,21 @@
 //!
 //! A file shrinks when it is reused. Release 0.1.9 opens grown files, but never shrinks them.
 //!
-//! Beside a large store, a record of 512 KiB or more extends the active file if it would take over
-//! half of the space left, and the other file cannot take it. That adds at most an eighth of
+//! While checkpoints wait, a record of 512 KiB or more extends the active file if it would take
+//! over half of the space left, and the other file cannot take it. That adds at most an eighth of
 //! `memory`, a sixteenth of the free space, or 256 MiB.
+
+use std::time::Duration;
 
 /// How many times its usual length a journal file may take. A start reads both files, and two of
 /// 256 MiB take under five seconds at a cloud volume's 125 MB a second.
 const MAX_GROWTH: usize = 8;
+/// How many times its usual length it may take for the rate of writes alone.
+const MAX_BUSY_GROWTH: usize = 4;
+/// A file that fills within the first time is too short for the rate of writes. One that lasts for
+/// the second shows that the rate has fallen.
+const BUSY_FILL: Duration = Duration::from_secs(8);
+const CALM_FILL: Duration = Duration::from_secs(60);
 /// Memory for each byte of a file: the writes of both files, their indexes, and the sorted keys.
 const MEMORY_PER_BYTE: usize = 4;
 /// Free space for each byte of a file: both files and their rows in LMDB, with a margin.
@@ -57,14 +69,40 @@ pub(super) struct Plan {
     pub waits: bool,
 }
 
+/// What asks for long files.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Demand {
+    /// The bytes of the largest store's leaves.
+    pub leaves: u64,
+    /// The length that suits the rate of writes, or 0.
+    busy: usize,
+}
+
+impl Demand {
+    /// Notes how long it took to fill a file of this `length`.
+    pub fn note_full_file(&mut self, usual: usize, length: usize, took: Duration) {
+        if length >= usual && took < BUSY_FILL {
+            self.busy = self.busy.max(2 * length).min(usual * MAX_BUSY_GROWTH);
+        }
+    }
+
+    /// Notes for how long the active file has been in use.
+    pub fn note_age(&mut self, age: Duration) {
+        if age >= CALM_FILL {
+            self.busy = 0;
+        }
+    }
+}
+
 impl Plan {
-    /// Plans for files of the `usual` length, and a store with these bytes of `leaves` and `room`.
-    /// That includes its free pages, whereas a journal can use only the free bytes of the `disk`.
-    pub fn new(usual: usize, memory: usize, leaves: u64, room: u64, disk: u64) -> Self {
+    /// Plans for files of the `usual` length, and a store with these bytes of `room`. That includes
+    /// its free pages, whereas a journal can use only the free bytes of the `disk`.
+    pub fn new(usual: usize, memory: usize, demand: Demand, room: u64, disk: u64) -> Self {
+        let Demand { leaves, busy } = demand;
         let is_large = leaves > usual as u64;
         let space = (room.min(disk) / SPACE_PER_BYTE) as usize;
         let allowed = (memory / MEMORY_PER_BYTE).min(space);
-        let wanted = ((leaves / 2) as usize).min(allowed).clamp(usual, usual * MAX_GROWTH);
+        let wanted = busy.max((leaves / 2) as usize).min(allowed).clamp(usual, usual * MAX_GROWTH);
         let quarters = wanted / (usual / 4);
         let mut writes = USUAL_WRITES / 4 * quarters as u64;
         // No checkpoint copies more than all leaves.
@@ -72,7 +110,7 @@ impl Plan {
             writes = writes.min(room / SPACE_PER_WRITE).max(MIN_WRITES);
         }
         let bytes = (usual / 4 * quarters).next_multiple_of(super::file::BLOCK);
-        let waits = is_large && memory > 0 && has_room(usual, room);
+        let waits = (is_large || bytes > usual) && memory > 0 && has_room(usual, room);
         let extended =
             if waits { bytes + (memory / 2).min(space).min(usual * MAX_GROWTH) } else { 0 };
         Plan { bytes, writes, extended, is_large, waits }
@@ -88,6 +126,41 @@ fn has_room(usual: usize, room: u64) -> bool {
 mod tests {
     use super::*;
 
+    const USUAL: usize = 32 << 20;
+
+    fn leaves_of(leaves: u64) -> Demand {
+        Demand { leaves, ..Demand::default() }
+    }
+
+    #[test]
+    fn checkpoints_follow_the_rate_of_writes_within_memory_and_space() {
+        let plan = |demand, memory: usize, room: u64| {
+            let plan = Plan::new(USUAL, memory << 20, demand, room << 20, u64::MAX);
+            (plan.bytes >> 20, plan.writes >> 10, plan.waits)
+        };
+        let mut demand = leaves_of(12 << 20);
+        for (length, seconds, expected) in [
+            (16, 1, (32, 128, false)),
+            (32, 8, (32, 128, false)),
+            (32, 3, (64, 256, true)),
+            (64, 9, (64, 256, true)),
+            (64, 6, (128, 512, true)),
+            (32, 1, (128, 512, true)),
+            (128, 1, (128, 512, true)),
+        ] {
+            demand.note_full_file(USUAL, length << 20, Duration::from_secs(seconds));
+            assert_eq!(plan(demand, 4096, 99_999), expected, "{length} MiB in {seconds} s");
+        }
+        assert_eq!(plan(demand, 256, 99_999), (64, 256, true));
+        assert_eq!(plan(demand, 96, 99_999), (32, 128, false));
+        assert_eq!(plan(demand, 0, 99_999), (32, 128, false));
+        assert_eq!(plan(demand, 4096, 500), (32, 128, false));
+        for (seconds, expected) in [(59, (128, 512, true)), (60, (32, 128, false))] {
+            demand.note_age(Duration::from_secs(seconds));
+            assert_eq!(plan(demand, 4096, 99_999), expected);
+        }
+    }
+
     #[test]
     fn checkpoints_grow_with_the_store_within_memory_space_and_replay() {
         for ((memory, leaves, room), expected) in [
@@ -102,7 +175,7 @@ mod tests {
             ((4096, 9000, 2048), (128, 64, true)),
             ((4096, 9000, 300), (32, 16, false)),
         ] {
-            let plan = Plan::new(32 << 20, memory << 20, leaves << 20, room << 20, u64::MAX);
+            let plan = Plan::new(USUAL, memory << 20, leaves_of(leaves << 20), room << 20, u64::MAX);
             assert_eq!((plan.bytes >> 20, plan.writes >> 10, plan.waits), expected);
         }
     }
@@ -110,7 +183,7 @@ mod tests {
     #[test]
     fn free_pages_of_a_store_are_no_space_for_the_journal() {
         for (disk, expected) in [(0, (32, 32)), (1024, (64, 128)), (99_999, (256, 512))] {
-            let plan = Plan::new(32 << 20, 4 << 30, 9 << 30, 99 << 30, disk << 20);
+            let plan = Plan::new(USUAL, 4 << 30, leaves_of(9 << 30), 99 << 30, disk << 20);
             assert_eq!((plan.bytes >> 20, plan.extended >> 20), expected);
         }
     }
