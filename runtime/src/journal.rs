@@ -407,7 +407,7 @@ where
         let saves = saves.drain(..);
         let saves =
             saves.map(|(index, store)| (index, Save { store, record, at_once: !is_recorded }));
-        self.shared.submit(saves);
+        self.shared.submit(saves, bytes);
         self.shared.filled(self.share(plan));
         if is_recorded { Ok(()) } else { self.shared.flush() }
     }

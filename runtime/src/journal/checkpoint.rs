@@ -24,6 +24,8 @@ use crate::store::{free_spare_buffers, growth_limit};
 const FAST_FILL: Duration = Duration::from_secs(4);
 /// Interval of the stores' periodic maintenance.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
+/// Bytes of writes in such an interval from which the memory of checkpoints is kept for reuse.
+const BUSY_BYTES: usize = 512 << 10;
 /// How many times [`JournalOptions::lag`] a write may wait for its journal file to fill.
 const MAX_LAGS: u32 = 64;
 /// Bytes by which a journal file grows between two syncs, behind which records queue.
@@ -73,6 +75,8 @@ struct State<K, V> {
     since: Option<Instant>,
     /// When the newest save was submitted.
     latest: Instant,
+    /// The bytes of the writes since the checkpoint thread last woke.
+    new_bytes: usize,
     plan: Plan,
     /// The number of the newest journal record.
     record: u64,
@@ -115,6 +119,7 @@ impl<K, V> Shared<K, V> {
             left,
             next,
             latest: Instant::now(),
+            new_bytes: 0,
             plan: Plan::default(),
             is_awaited: false,
             upgrade: None,
@@ -132,8 +137,8 @@ impl<K, V> Shared<K, V> {
         self.check(&mut self.lock())
     }
 
-    /// Queues saves, each with its store's index.
-    pub fn submit(&self, saves: impl Iterator<Item = (usize, Save<K, V>)>) {
+    /// Queues saves, each with its store's index. Their new writes have so many `bytes`.
+    pub fn submit(&self, saves: impl Iterator<Item = (usize, Save<K, V>)>, bytes: usize) {
         let mut older = Vec::new();
         let mut state = self.lock();
         for (index, mut save) in saves {
@@ -146,6 +151,7 @@ impl<K, V> Shared<K, V> {
         state.latest = Instant::now();
         state.since = state.since.or(Some(state.latest));
         state.submitted += 1;
+        state.new_bytes += bytes;
         drop(state);
         // Free the replaced saves outside the lock.
         drop(older);
@@ -233,6 +239,7 @@ struct Work<K, V> {
     record: u64,
     submitted: u64,
     ends: bool,
+    is_under_load: bool,
 }
 
 /// The thread that applies journaled writes to LMDB.
@@ -263,7 +270,7 @@ where
         keep_malloc_memory(self.options.most / 4);
         loop {
             let work = self.wait();
-            let is_under_load = work.left.is_some();
+            let is_under_load = work.is_under_load;
             match self.checkpoint(work) {
                 Err(error) => return fails.error = Some(error),
                 Ok(false) => return,
@@ -296,7 +303,9 @@ where
                     (state.since, state.is_awaited) = (None, false);
                 }
                 let State { record, submitted, .. } = *state;
-                return Work { saves, left: state.left.take(), record, submitted, ends };
+                let left = state.left.take();
+                let is_under_load = mem::take(&mut state.new_bytes) >= BUSY_BYTES || left.is_some();
+                return Work { saves, left, record, submitted, ends, is_under_load };
             }
             let waited = self.shared.work_ready.wait_timeout(state, timeout);
             state = waited.unwrap_or_else(PoisonError::into_inner).0;

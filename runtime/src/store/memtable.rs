@@ -36,13 +36,11 @@ use super::rows::{Direction, Written, layered, lock};
 use super::{MAX_KEY_LEN, Position};
 use crate::codec::LongString;
 
-/// Size in bytes at which a memtable is full, unless checkpoints have grown with the store.
+/// Size in bytes at which a memtable is full, unless the journal's files have grown.
 pub(super) const FULL: usize = 8 << 20;
 
 /// A memtable that outgrows this size allocates its full capacity at once.
 const SMALL: usize = 256 << 10;
-/// Full capacity of a memtable's buffer. Its last write may extend beyond [`FULL`].
-const CAPACITY: usize = FULL + 2 * SMALL;
 
 /// Buffers of dropped memtables, kept for reuse. A commit drops several memtables at once. Without
 /// this pool the allocator would unmap their buffers, and the next memtable would fault in every
@@ -327,7 +325,7 @@ pub(crate) fn free_spare_buffers() {
 
 impl Drop for Writes {
     fn drop(&mut self) {
-        let mut spare = (self.bytes.capacity() == CAPACITY).then(|| lock(&SPARE));
+        let mut spare = (self.bytes.capacity() == self.capacity()).then(|| lock(&SPARE));
         if let Some(spare) = spare.as_mut().filter(|spare| spare.len() < MAX_SPARE) {
             self.bytes.clear();
             spare.push(std::mem::take(&mut self.bytes));
@@ -336,12 +334,19 @@ impl Drop for Writes {
 }
 
 impl Writes {
+    /// Returns the capacity of a full-size buffer. The last write may extend beyond `full`.
+    fn capacity(&self) -> usize {
+        self.full + 2 * SMALL
+    }
+
     /// Moves the writes into a full-size buffer once they reach `SMALL` bytes, to avoid copying
     /// them each time the `Vec` would double.
     fn reserve_space(&mut self) {
-        if self.bytes.len() >= SMALL && self.bytes.capacity() < CAPACITY {
-            let spare = lock(&SPARE).pop_if(|_| self.full == FULL);
-            let mut buffer = spare.unwrap_or_else(|| Vec::with_capacity(self.full + 2 * SMALL));
+        if self.bytes.len() >= SMALL && self.bytes.capacity() < self.capacity() {
+            // Buffers of another size are freed on the way.
+            let mut spares = std::iter::from_fn(|| lock(&SPARE).pop());
+            let spare = spares.find(|spare| spare.capacity() == self.capacity());
+            let mut buffer = spare.unwrap_or_else(|| Vec::with_capacity(self.capacity()));
             buffer.extend_from_slice(&self.bytes);
             self.bytes = buffer;
         }
@@ -684,16 +689,16 @@ mod tests {
 
     #[test]
     fn a_table_in_the_room_of_another_has_its_own_writes_alone() {
-        for fill in 0..4_u8 {
-            let (table, mut tip) =
-                (Memtable::after(Position::default(), FULL, None), Position::default());
+        for (fill, full) in (0..).zip([FULL, FULL, 2 * FULL, 2 * FULL, FULL]) {
+            let mut tip = Position::default();
+            let table = Memtable::after(tip, full, None);
             let key = |number: usize| [fill, (number >> 8) as u8, number as u8];
             let rows = SMALL / 1000 + 50;
             for number in 0..rows {
                 let row = |to: &mut Vec<u8>, _: &mut _| to.write_all(&[fill; 1000]);
                 tip = table.writer(tip, || false).unwrap().put(&key(number), row).unwrap();
             }
-            assert_eq!(table.read().bytes.capacity(), CAPACITY);
+            assert_eq!(table.read().bytes.capacity(), full + 2 * SMALL);
             let part = table.part(0, tip.stamp);
             let mut numbers = (0..rows).rev();
             for write in part.newest() {
