@@ -155,6 +155,13 @@ impl Quic {
         self.route(at) == Route::Quic
     }
 
+    /// Notes that a peer has answered [`Host::ask_for_echo`].
+    pub fn on_echo(&mut self, from: SocketAddr) {
+        if let Some(peer) = self.peers.get_mut(&normalize(from)) {
+            peer.on_echo(from);
+        }
+    }
+
     /// Returns which transport carries messages to a peer.
     pub fn route(&self, to: SocketAddr) -> Route {
         self.peers
@@ -301,8 +308,12 @@ impl Quic {
         let Quic { endpoint, settings, credentials, .. } = self;
         for (address, peer) in &mut self.peers {
             peer.maintain(*address, host, now);
+            let keys = peer.keys_to_dial(credentials, now);
+            if keys > 0 && host.has_session(*address) && peer.begin_probe() {
+                host.ask_for_echo(self.own.actor, *address);
+            }
             // The newest key comes last, and so has the highest generation.
-            for credentials in credentials[..peer.keys_to_dial(credentials, now)].iter().rev() {
+            for credentials in credentials[..keys].iter().rev() {
                 let own = Identity { generation: peer.next_generation(), ..self.own };
                 if let Some(link) = Link::dial(endpoint, *address, credentials, own, settings, now)
                 {

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use quinn_udp::{Transmit, UdpSocketState};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use stateright::actor::Id;
 
 use super::bundle::Bundle;
 use super::compat::fragmenter::Fragmenter;
@@ -130,6 +131,10 @@ impl Host for SharedSocket {
 
     fn has_session(&self, peer: SocketAddr) -> bool {
         self.sessions.answers(peer)
+    }
+
+    fn ask_for_echo(&self, src: Id, to: SocketAddr) {
+        self.probe(&Probe::beside_quic(src), to);
     }
 
     fn refuse(&self, from: SocketAddr, rejection: Rejection) {

@@ -1,5 +1,5 @@
 //! Wire format of the probes and probe replies (*echoes*) used for MTU discovery and flow control
-//! on a [path](super::path).
+//! on a [path](super::path). QUIC uses them to learn whether a peer's short datagrams pass.
 //!
 //! So that Chainring 0.1.0 ignores them, probes and replies have the usual
 //! [header](crate::transport::wire) and look like an acknowledgement with an unknown nonce. Long
@@ -38,6 +38,20 @@ pub(in crate::transport) struct Probe {
 impl Probe {
     /// Length in bytes of a probe datagram without padding.
     pub const SHORT: usize = HEADER + 48;
+
+    /// A number that no path gives its probes.
+    const BESIDE_QUIC: u64 = u64::MAX;
+
+    /// Returns the short probe that goes with an attempt to open a QUIC connection.
+    pub fn beside_quic(src: Id) -> Self {
+        let length = Self::SHORT as u32;
+        Probe { src, dst: src, is_echo: false, number: Self::BESIDE_QUIC, mark: 0, length, share: 0 }
+    }
+
+    /// Returns whether this is the reply to such a probe.
+    pub fn is_for_quic(&self) -> bool {
+        self.is_echo && self.number == Self::BESIDE_QUIC
+    }
 
     /// Encodes the probe as an unencrypted datagram.
     pub fn datagram(&self, cluster: u64) -> Vec<u8> {

@@ -25,6 +25,8 @@ pub(in crate::transport) trait Host {
     fn send_probe(&self, packet: &[u8], to: SocketAddr);
     /// Returns whether a peer answers the earlier transport's handshakes.
     fn has_session(&self, peer: SocketAddr) -> bool;
+    /// Sends a peer one short probe of the earlier transport, in the name of a local actor.
+    fn ask_for_echo(&self, src: Id, to: SocketAddr);
     /// Counts a rejected datagram.
     fn refuse(&self, from: SocketAddr, rejection: Rejection);
     fn counters(&self) -> &AtomicCounters;

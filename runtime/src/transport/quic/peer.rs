@@ -10,6 +10,14 @@
 //! and after 5 s of silence every second. A restarted node dials at once. An idle connection sends
 //! a long packet every 2 s, and ends too if only short ones pass. A new cluster key opens a new
 //! connection before the old one ends.
+//!
+//! # Falling back
+//!
+//! QUIC cannot connect over a path that drops its packets of 1,200 bytes, or to a peer that has it
+//! switched off. Messages then have to take the earlier transport. Mere loss must not cause that,
+//! so each attempt to connect goes with one short probe of that transport. Both need one round
+//! trip, so loss stops them equally often. A node falls back only after [`ECHOES`] probes have come
+//! back and no attempt has succeeded. It goes on dialing, and the first connection ends that.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -28,8 +36,9 @@ const SLOW_DIAL_INTERVAL: Duration = Duration::from_secs(1);
 /// address of a dead machine, each packet to it takes up the socket's send buffer for seconds.
 const EAGER: Duration = Duration::from_secs(5);
 
-/// How long a peer must answer the earlier transport, and not QUIC, before messages take that one.
-const FALLBACK_DELAY: Duration = Duration::from_secs(1);
+/// How many probes must come back in vain before messages take the earlier transport. Each halves
+/// the chance that loss is the reason.
+const ECHOES: u32 = 16;
 
 /// Maximum number of unfinished handshakes with one peer, in each direction.
 const HANDSHAKES: usize = 8;
@@ -47,30 +56,29 @@ pub(super) struct Peer {
     pub links: Vec<Link>,
     /// Whether messages take the earlier transport until a connection is ready.
     pub falls_back: bool,
-    /// Since when only the earlier transport has been answered.
-    refused_since: Option<Instant>,
+    /// How many probes have come back since the last connection.
+    echoes: u32,
+    /// Whether none has come back since the last was sent. So duplicates do not count.
+    awaits_echo: bool,
     /// When it last had a connection, or answered the earlier transport.
     heard: Instant,
     /// The boot id from the latest handshake.
     boot_id: Option<u128>,
     /// The highest generation so far.
     generation: u64,
-    has_warned: bool,
     pub next_dial: Instant,
 }
 
 impl Peer {
     pub fn new(now: Instant) -> Self {
-        let (links, falls_back, refused_since, boot_id, generation, has_warned) =
-            Default::default();
         Peer {
-            links,
-            falls_back,
-            refused_since,
-            boot_id,
-            generation,
-            has_warned,
+            links: Vec::new(),
+            falls_back: false,
+            echoes: 0,
+            awaits_echo: false,
             heard: now,
+            boot_id: None,
+            generation: 0,
             next_dial: now,
         }
     }
@@ -113,7 +121,7 @@ impl Peer {
         self.links.iter_mut().filter(is_stale).for_each(|link| link.close(now));
         self.links[index].peer = Some(other);
         self.generation = self.generation.max(other.generation);
-        (self.falls_back, self.has_warned, self.refused_since) = (false, false, None);
+        (self.falls_back, self.echoes, self.awaits_echo) = (false, 0, false);
         self.next_dial = self.next_dial.min(now + DIAL_INTERVAL);
         self.boot_id.replace(other.boot_id).is_some_and(|before| before != other.boot_id)
     }
@@ -124,7 +132,7 @@ impl Peer {
         }
     }
 
-    /// Checks the connections, and decides whether to fall back.
+    /// Checks the connections.
     pub fn maintain(&mut self, address: SocketAddr, host: &dyn Host, now: Instant) {
         let current = self.current().map(|link| link.handle);
         for link in &mut self.links {
@@ -133,11 +141,26 @@ impl Peer {
         if current.is_some() || host.has_session(address) {
             self.heard = now;
         }
-        if current.is_some() || !host.has_session(address) {
-            self.refused_since = None;
-        } else if now >= *self.refused_since.get_or_insert(now) + FALLBACK_DELAY
-            && !std::mem::replace(&mut self.has_warned, true)
-        {
+    }
+
+    /// Returns whether an attempt to connect needs a probe beside it, which the caller then sends.
+    pub fn begin_probe(&mut self) -> bool {
+        self.awaits_echo = self.is_probing();
+        self.awaits_echo
+    }
+
+    /// Returns whether there is neither a connection nor the evidence that there can be none.
+    fn is_probing(&self) -> bool {
+        self.current().is_none() && self.echoes < ECHOES
+    }
+
+    /// Counts a probe that has come back, and decides whether to fall back.
+    pub fn on_echo(&mut self, address: SocketAddr) {
+        if !std::mem::take(&mut self.awaits_echo) {
+            return;
+        }
+        self.echoes += 1;
+        if self.echoes == ECHOES {
             self.falls_back = true;
             tracing::warn!(
                 peer = %address,
@@ -155,7 +178,7 @@ impl Peer {
         if wanted == 0 || now < self.next_dial {
             return 0;
         }
-        let is_eager = self.route() == Route::Connecting && now < self.heard + EAGER;
+        let is_eager = self.is_probing() && now < self.heard + EAGER;
         self.next_dial = now + if is_eager { DIAL_INTERVAL } else { SLOW_DIAL_INTERVAL };
         wanted
     }

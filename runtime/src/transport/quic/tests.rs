@@ -16,6 +16,7 @@ const MS: Duration = Duration::from_millis(1);
 struct Socket {
     sent: RefCell<Vec<Vec<u8>>>,
     has_session: Cell<bool>,
+    has_asked_for_echo: Cell<bool>,
     is_half_full: Cell<bool>,
     counters: AtomicCounters,
     transfers: Transfers,
@@ -39,6 +40,9 @@ impl Host for Socket {
     }
     fn has_session(&self, _: SocketAddr) -> bool {
         self.has_session.get()
+    }
+    fn ask_for_echo(&self, _: Id, _: SocketAddr) {
+        self.has_asked_for_echo.set(true);
     }
     fn refuse(&self, _: SocketAddr, _: Rejection) {
         add(&self.counters.of_no_link, 1);
@@ -98,9 +102,14 @@ impl Node {
             TransportConfig { keys: keys(&[key]), cluster, kept: 8 << 20, ..Default::default() };
         let book = (0..3).map(|id| (Id::from(id), address(id))).collect();
         let mut quic = Quic::new(&config, fastrand::u128(..), book).unwrap();
-        let (sent, has_session, is_half_full, counters) = Default::default();
-        let socket =
-            Socket { sent, has_session, is_half_full, counters, transfers: Transfers::new(MS, 0) };
+        let socket = Socket {
+            sent: RefCell::default(),
+            has_session: Cell::new(false),
+            has_asked_for_echo: Cell::new(false),
+            is_half_full: Cell::new(false),
+            counters: AtomicCounters::default(),
+            transfers: Transfers::new(MS, 0),
+        };
         quic.set_peers(&[address(1 - id)], id.into(), &socket, now);
         quic.start_dialing(&socket);
         Node { quic, socket, inbox: Vec::new(), arriving: VecDeque::new(), free_at: now }
@@ -195,6 +204,10 @@ impl Pair {
         let mut received = Vec::new();
         quic.turn(&mut packets, &mut received, socket, now);
         received.iter().for_each(|(_, item)| deliver(item, inbox));
+        if socket.has_asked_for_echo.take() && (0..2).all(|_| self.rng.f64() >= self.loss) {
+            // The network repeats it.
+            (0..3).for_each(|_| quic.on_echo(address(1 - id)));
+        }
     }
 
     /// Returns the milliseconds until the second node has a message, which `each` may resend.
@@ -346,11 +359,32 @@ fn a_path_that_narrows_gets_shorter_packets_and_then_the_earlier_transport() {
     pair.run(6000);
     pair.longest = 1100;
     pair.send(0, Stream::Short, &[(2, 50_000)]);
-    pair.run(6500);
+    pair.run(8500);
     assert_eq!(pair.routes(), [Route::Compat; 2]);
     pair.longest = 1472;
     pair.run(1200);
     assert_eq!(pair.routes(), [Route::Quic; 2]);
+}
+
+#[test]
+fn loss_and_cuts_never_lead_to_the_earlier_transport() {
+    for loss in [0.3, 0.6, 0.8] {
+        let mut pair = Pair::connected();
+        pair.nodes.iter().for_each(|node| node.socket.has_session.set(true));
+        for tenth in 0..400 {
+            pair.loss = if tenth % 200 < 70 { 1.0 } else { loss };
+            pair.run(100);
+            assert!(!pair.routes().contains(&Route::Compat), "{loss} after {tenth} tenths");
+        }
+    }
+}
+
+#[test]
+fn a_path_that_is_narrow_and_lossy_gets_the_earlier_transport() {
+    let mut pair = Pair { longest: 1100, loss: 0.3, ..Pair::new() };
+    pair.nodes.iter().for_each(|node| node.socket.has_session.set(true));
+    pair.run(12_000);
+    assert_eq!(pair.routes(), [Route::Compat; 2]);
 }
 
 #[test]
@@ -360,7 +394,7 @@ fn an_idle_connection_notices_that_its_path_has_narrowed() {
         pair.nodes.iter().for_each(|node| node.socket.has_session.set(true));
         let opened = pair.links(0).iter().map(|link| link.since).max();
         pair.longest = longest;
-        for _ in 0..65 {
+        for _ in 0..85 {
             pair.send(0, Stream::Urgent, &[(1, 20)]);
             pair.run(100);
         }

@@ -95,6 +95,8 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         if !probe.is_echo && self.is_known(from) {
             let share = shared.buffer / self.peers.len().clamp(SHARES.0, SHARES.1);
             shared.probe(&probe.echo(share), from);
+        } else if probe.is_for_quic() {
+            shared.quic().into_iter().for_each(|mut quic| quic.on_echo(from));
         } else if let Some(path) = shared.paths.get(from).filter(|_| probe.is_echo) {
             path.echoed(probe, shared);
         }
