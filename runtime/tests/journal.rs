@@ -103,6 +103,28 @@ fn copy(dir: &Path) -> TempDir {
     copy
 }
 
+#[test]
+fn the_files_of_a_small_and_busy_store_grow_within_the_memory() {
+    for (memory, longest) in [(8, 2), (100, 4)] {
+        let dir = quick_dir();
+        init(dir.path());
+        let (folder, memory) = (dir.path().join("journal"), Some(memory * SMALL.most));
+        let mut journal =
+            TheJournal::open_within(&folder, stores(dir.path()).unwrap(), &[], SMALL, memory)
+                .unwrap();
+        journal.upgrade().request();
+        let mut store = load(&mut journal).remove(0);
+        // A commit takes a block, so these fill the longest file four times.
+        for commit in 0..1024 {
+            store.put(Key(commit % 10), commit.to_string());
+            journal.commit(&mut vec![(0, store.clone())]).unwrap();
+        }
+        let files = fs::read_dir(&folder).unwrap().map(|it| it.unwrap().metadata().unwrap().len());
+        assert_eq!(files.max(), Some((longest * SMALL.most) as u64));
+        assert_eq!(all_rows(copy(dir.path()).path())[0], rows(&store));
+    }
+}
+
 /// Simulates actors that write and save at random.
 struct Node {
     journal: TheJournal,
