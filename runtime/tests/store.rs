@@ -77,6 +77,28 @@ fn failure(f: impl FnOnce()) -> Failed {
     *payload.downcast().expect("the payload is a Failed")
 }
 
+/// Otherwise a node would read ahead for ever in a store that its cache holds.
+#[test]
+#[cfg(target_os = "linux")]
+fn a_cached_row_needs_no_page() {
+    let (dir, mut disk) = fresh();
+    let mut store = disk.store();
+    (0..3000).for_each(|n| store.put(name(n), "x".repeat(100)));
+    disk.commit(store).unwrap();
+    drop(disk);
+    let store = reopen(dir.path()).unwrap().store();
+    assert!((0..2000).all(|n| store.get(&name(n)).is_some()));
+    // A direct write drops even mapped pages from the page cache.
+    let data = dir.path().join(chainring_runtime::store::DATA);
+    let files = ["if", "of"].map(|it| format!("{it}={}", data.display()));
+    let options = ["bs=8M", "conv=notrunc", "oflag=direct"];
+    let is_copied = Command::new("dd").args(files).args(options).output().unwrap().status.success();
+    if !is_copied || store.is_resident(&name(2900)) {
+        return println!("this file system keeps all pages in memory");
+    }
+    assert!(store.is_resident(&name(1500)));
+}
+
 /// A search for an absent key lets the cache answer for its neighbours. The tables here end inside
 /// leaves and at their edges, and deletes leave separators that are no keys.
 #[test]

@@ -423,6 +423,17 @@ impl Base {
         Ok(read(row))
     }
 
+    /// Returns whether [`row`](Self::row) can do without the disk. The system may well have
+    /// reclaimed the page of a cached row, since reads of that row do not touch it.
+    pub(super) fn is_resident(&self, hashed: (&[u8], u64)) -> bool {
+        let is_written = self.written.iter().any(|span| span.find(hashed, |_| ()).is_some());
+        let has_it = |view: &View| {
+            view.cache.try_lock().is_ok_and(|cache| cache.get(hashed).is_some())
+                || view.commit.is_resident(hashed.0).unwrap_or(true)
+        };
+        is_written || self.slot.read().as_ref().is_none_or(has_it)
+    }
+
     /// Lends the LMDB commit to `look`. Returns `None` after an error, which a read will report.
     pub(super) fn peek<T>(&self, look: impl FnOnce(&Commit) -> Result<T, Fault>) -> Option<T> {
         look(&self.slot.read().as_ref()?.commit).ok()

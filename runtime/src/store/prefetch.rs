@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 
 use super::LmdbStore;
 use super::layers::Origin;
+use super::memtable::hash;
 
 #[doc(hidden)]
 impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
@@ -17,8 +18,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         let (Origin::Disk { base, .. }, key) = (&self.layers.origin, key.to_bytes()) else {
             return true;
         };
-        self.layers.has_written(&key, self.stamp())
-            || base.peek(|commit| commit.is_resident(&key)).unwrap_or(true)
+        self.layers.has_written(&key, self.stamp()) || base.is_resident((&key, hash(&key)))
     }
 
     /// Returns a handle on the newest LMDB commit. Reading it locks none of an actor's memtables.
