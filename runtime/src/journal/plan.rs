@@ -175,7 +175,8 @@ mod tests {
             ((4096, 9000, 2048), (128, 64, true)),
             ((4096, 9000, 300), (32, 16, false)),
         ] {
-            let plan = Plan::new(USUAL, memory << 20, leaves_of(leaves << 20), room << 20, u64::MAX);
+            let plan =
+                Plan::new(USUAL, memory << 20, leaves_of(leaves << 20), room << 20, u64::MAX);
             assert_eq!((plan.bytes >> 20, plan.writes >> 10, plan.waits), expected);
         }
     }

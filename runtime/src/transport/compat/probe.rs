@@ -39,13 +39,21 @@ impl Probe {
     /// Length in bytes of a probe datagram without padding.
     pub const SHORT: usize = HEADER + 48;
 
-    /// A number that no path gives its probes.
+    /// The number of QUIC's probes. Those of a path count up from a random one.
     const BESIDE_QUIC: u64 = u64::MAX;
 
     /// Returns the short probe that goes with an attempt to open a QUIC connection.
     pub fn beside_quic(src: Id) -> Self {
         let length = Self::SHORT as u32;
-        Probe { src, dst: src, is_echo: false, number: Self::BESIDE_QUIC, mark: 0, length, share: 0 }
+        Probe {
+            src,
+            dst: src,
+            is_echo: false,
+            number: Self::BESIDE_QUIC,
+            mark: 0,
+            length,
+            share: 0,
+        }
     }
 
     /// Returns whether this is the reply to such a probe.
