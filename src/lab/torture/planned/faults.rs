@@ -1,9 +1,10 @@
 //! The faults of a plan, and what an operator does to its machines.
 
+use super::files;
 use super::hosts::{Host, control};
 use super::plan::{Chore, Control, Fault};
 use super::record::{self, Span, Target};
-use super::site::{self, Site};
+use super::site::Site;
 use crate::cli::common::file::CLUSTER_FILE;
 use std::fs::{self, File};
 use std::io;
@@ -63,7 +64,7 @@ pub fn perform(site: &Site<'_>, chore: &Chore, text: &str) -> Result<(), String>
         Chore::CopyFile { from, to } => copy_file(site, *from, *to),
         Chore::Edit(hosts, setting) => (hosts.iter())
             .filter(|host| host.path(CLUSTER_FILE).exists())
-            .try_for_each(|host| site::edit(*host, setting)),
+            .try_for_each(|host| files::edit(*host, setting)),
     };
     site.note(&done.map_or_else(|why| format!("skipped, since {why}: {text}"), |()| text.into()));
     Ok(())
@@ -178,7 +179,7 @@ fn copy_file(site: &Site<'_>, from: Host, to: Host) -> Result<(), String> {
     if site.with(to, |it| it.node.as_ref().is_some_and(|node| cluster.node(node.id).is_err())) {
         return Err("that file lacks the host's node".into());
     }
-    site::copy(CLUSTER_FILE, from, to)
+    files::copy(CLUSTER_FILE, from, to)
 }
 
 /// Copies a node's directory, and after the wait puts the copy in its place.

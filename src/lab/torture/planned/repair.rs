@@ -3,12 +3,13 @@
 
 use super::commands::{self, SAVED, install_added, without_majority};
 use super::faults;
+use super::files;
 use super::hosts::Host;
 use super::judges::{self, CALM, STEADY};
 use super::monitor::{self, LOOK};
 use super::plan::{self, Action, Chore};
 use super::record::{Command, Judge, Node, Span};
-use super::site::{self, Site};
+use super::site::Site;
 use std::collections::BTreeSet;
 use std::thread;
 use std::time::Duration;
@@ -172,7 +173,7 @@ fn replace_lost_nodes(site: &Site<'_>) -> Result<Option<String>, String> {
             site.unlist(id);
         } else if done.code != Some(0) {
             if done.output.contains("set min-copies") {
-                site::edit(host, &plan::setting("min-copies", &view.needed.to_string())?)?;
+                files::edit(host, &plan::setting("min-copies", &view.needed.to_string())?)?;
             }
             refusal = done.output.lines().last().map(String::from);
         }
