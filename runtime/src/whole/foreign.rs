@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 struct Known {
     checksum: Option<u32>,
     /// How often the file has had another checksum than the known one.
-    surprises: u64,
+    mismatches: u64,
 }
 
 fn with<T>(path: &Path, change: impl FnOnce(&mut Known) -> T) -> T {
@@ -20,8 +20,8 @@ fn with<T>(path: &Path, change: impl FnOnce(&mut Known) -> T) -> T {
 /// Notes a checksum that was read. Returns a number that only another process's save changes.
 pub(super) fn note_read(path: &Path, checksum: u32) -> u64 {
     with(path, |known| {
-        known.surprises += u64::from(known.checksum.replace(checksum) != Some(checksum));
-        known.surprises
+        known.mismatches += u64::from(known.checksum.replace(checksum) != Some(checksum));
+        known.mismatches
     })
 }
 

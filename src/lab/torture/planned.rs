@@ -117,7 +117,7 @@ fn take(site: &Site<'_>, step: &Step, began: Duration, end: Duration) -> Result<
     site.sleep_until(began + step.at);
     let done = match &step.action {
         Action::Fault(fault, lasts) => faults::inject(site, fault, &step.text, *lasts, end),
-        Action::Chore(chore) => faults::perform(site, chore, &step.text),
+        Action::Maintenance(task) => faults::perform(site, task, &step.text),
         Action::Command(command) => commands::operate(site, command).map(drop),
     };
     done.map_err(|why| format!("line {}: {why}", step.line))

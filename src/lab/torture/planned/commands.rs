@@ -196,7 +196,10 @@ fn follow_up(site: &Site<'_>, command: &mut Command) {
             || removed_chain == Some(chain)
     };
     let listed = Vec::from_iter(site.record().listed().map(|(id, node)| (id, node.chain)));
-    listed.iter().filter(|(id, chain)| is_removed(*id, *chain)).for_each(|it| site.unlist(it.0));
+    listed
+        .iter()
+        .filter(|(id, chain)| is_removed(*id, *chain))
+        .for_each(|it| site.note_removal(it.0));
     if command.is("restore") {
         site.record().opened.get_or_insert(site.now());
     }

@@ -2,7 +2,7 @@
 
 use super::files;
 use super::hosts::{Host, control};
-use super::plan::{Chore, Control, Fault};
+use super::plan::{Control, Fault, Maintenance};
 use super::record::{self, Span, Target};
 use super::site::Site;
 use crate::cli::common::file::CLUSTER_FILE;
@@ -56,13 +56,13 @@ pub fn inject(
 }
 
 /// Does what an operator does to a machine. A disk's fault may keep it from being done.
-pub fn perform(site: &Site<'_>, chore: &Chore, text: &str) -> Result<(), String> {
-    let done = match chore {
-        Chore::Erase(host) if risk_disk(site, *host) => erase(site, *host),
-        Chore::Erase(_) => Err("the cluster cannot spare that disk".into()),
-        Chore::Upgrade(host) => upgrade(site, *host),
-        Chore::CopyFile { from, to } => copy_file(site, *from, *to),
-        Chore::Edit(hosts, setting) => (hosts.iter())
+pub fn perform(site: &Site<'_>, task: &Maintenance, text: &str) -> Result<(), String> {
+    let done = match task {
+        Maintenance::Erase(host) if risk_disk(site, *host) => erase(site, *host),
+        Maintenance::Erase(_) => Err("the cluster cannot spare that disk".into()),
+        Maintenance::Upgrade(host) => upgrade(site, *host),
+        Maintenance::CopyFile { from, to } => copy_file(site, *from, *to),
+        Maintenance::Edit(hosts, setting) => (hosts.iter())
             .filter(|host| host.path(CLUSTER_FILE).exists())
             .try_for_each(|host| files::edit(*host, setting)),
     };

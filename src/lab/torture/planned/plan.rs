@@ -87,7 +87,7 @@ pub struct Step {
 pub enum Action {
     /// A fault, and how long it lasts unless that is to the end of the plan.
     Fault(Fault, Option<Duration>),
-    Chore(Chore),
+    Maintenance(Maintenance),
     Command(Command),
 }
 
@@ -118,7 +118,7 @@ pub struct Control {
 
 /// What an operator does to a machine.
 #[derive(Debug)]
-pub enum Chore {
+pub enum Maintenance {
     Erase(Host),
     Upgrade(Host),
     CopyFile { from: Host, to: Host },
@@ -226,20 +226,22 @@ impl Plan {
 }
 
 fn action(words: &[&str]) -> Result<Action, String> {
-    let chore = match *words {
+    let task = match *words {
         [prompt, ref rest @ ..] if prompt.ends_with('$') => {
             return command(prompt.trim_end_matches('$'), rest).map(Action::Command);
         }
-        ["erase", host] => Chore::Erase(host.parse()?),
-        ["upgrade", host] => Chore::Upgrade(host.parse()?),
-        ["copy-file", from, to] => Chore::CopyFile { from: from.parse()?, to: to.parse()? },
-        ["edit", which, key, "=", value] => Chore::Edit(hosts(which)?, setting(key, value)?.into()),
+        ["erase", host] => Maintenance::Erase(host.parse()?),
+        ["upgrade", host] => Maintenance::Upgrade(host.parse()?),
+        ["copy-file", from, to] => Maintenance::CopyFile { from: from.parse()?, to: to.parse()? },
+        ["edit", which, key, "=", value] => {
+            Maintenance::Edit(hosts(which)?, setting(key, value)?.into())
+        }
         [ref rest @ .., "for", time] => {
             return Ok(Action::Fault(fault(rest)?, Some(duration(time)?)));
         }
         _ => return Ok(Action::Fault(fault(words)?, None)),
     };
-    Ok(Action::Chore(chore))
+    Ok(Action::Maintenance(task))
 }
 
 fn fault(words: &[&str]) -> Result<Fault, String> {

@@ -7,7 +7,7 @@ use super::files;
 use super::hosts::Host;
 use super::judges::{self, CALM, STEADY};
 use super::monitor::{self, LOOK};
-use super::plan::{self, Action, Chore};
+use super::plan::{self, Action, Maintenance};
 use super::record::{Command, Judge, Node, Span};
 use super::site::Site;
 use std::collections::BTreeSet;
@@ -95,7 +95,10 @@ fn finish_commands(site: &Site<'_>) -> Result<(), String> {
 /// Restarts the nodes one at a time, if an upgrade, an edit, a zone or a chain calls for that.
 fn restart_where_needed(site: &Site<'_>) -> Result<(), String> {
     let is_edit = |it: &plan::Step| {
-        matches!(it.action, Action::Chore(Chore::Edit(..) | Chore::CopyFile { .. }))
+        matches!(
+            it.action,
+            Action::Maintenance(Maintenance::Edit(..) | Maintenance::CopyFile { .. })
+        )
     };
     let asks =
         |it: &Command| ["chains add", "chains remove", "move"].iter().any(|name| it.is(name));
@@ -170,7 +173,7 @@ fn replace_lost_nodes(site: &Site<'_>) -> Result<Option<String>, String> {
         let line = format!("replace {id} --from {}:7000 --udp {}:7000", from.ip(), host.ip());
         let Some(done) = commands::run(site, host, &line)? else { continue };
         if done.output.contains("was removed already") {
-            site.unlist(id);
+            site.note_removal(id);
         } else if done.code != Some(0) {
             if done.output.contains("set min-copies") {
                 files::edit(host, &plan::setting("min-copies", &view.needed.to_string())?)?;

@@ -209,12 +209,12 @@ impl<'a> Site<'a> {
     }
 
     /// Notes that a node is no longer in the cluster. It keeps running until it has learned that.
-    pub fn unlist(&self, id: u32) {
+    pub fn note_removal(&self, id: u32) {
         let now = self.now();
         self.record().nodes.entry(id).and_modify(|it| it.listed.ended = it.listed.ended.min(now));
     }
 
-    /// Starts and buries the nodes' processes until the run is over.
+    /// Starts and reaps the nodes' processes until the run is over.
     pub fn supervise(&self) {
         while self.goes_on() {
             for host in Host::all() {
@@ -252,7 +252,7 @@ impl<'a> Site<'a> {
     /// Judges the exit of a machine's node, if it has exited.
     fn reap(&self, host: Host, machine: &mut Machine) {
         let status = machine.process.as_mut().and_then(|child| child.try_wait().ok().flatten());
-        let (Some(status), Some(id)) = (status, self.bury(machine, status.is_some())) else {
+        let (Some(status), Some(id)) = (status, self.note_exit(machine, status.is_some())) else {
             return;
         };
         let log = fs::read_to_string(log_of(id)).unwrap_or_default();
@@ -266,7 +266,7 @@ impl<'a> Site<'a> {
             _ => is_ordered,
         };
         if is_forgotten {
-            self.unlist(id);
+            self.note_removal(id);
         }
         if !is_ordered {
             self.note(&format!("node {id} on {host} ends with {status}: {last:.200}"));
@@ -278,7 +278,7 @@ impl<'a> Site<'a> {
     }
 
     /// Forgets a machine's process if that `has_ended`, and then returns its node.
-    fn bury(&self, machine: &mut Machine, has_ended: bool) -> Option<u32> {
+    fn note_exit(&self, machine: &mut Machine, has_ended: bool) -> Option<u32> {
         machine.process.take_if(|_| has_ended)?;
         let id = machine.node.as_ref()?.id;
         self.record().nodes.get_mut(&id)?.processes.last_mut()?.ended = self.now();
@@ -295,7 +295,7 @@ impl<'a> Site<'a> {
         self.reap(host, machine);
         end(machine);
         machine.process.iter_mut().for_each(|child| _ = child.wait());
-        self.bury(machine, true);
+        self.note_exit(machine, true);
     }
 
     /// Kills a machine's node.
