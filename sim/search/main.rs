@@ -57,7 +57,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Returns whether nothing was found.
+/// Returns whether each run has passed.
 fn perform(options: &Options) -> Result<bool, String> {
     if options.only_prints {
         options.seeds.clone().for_each(|seed| print!("{}", draw::plan(seed, &options.kinds)));
@@ -73,7 +73,7 @@ fn perform(options: &Options) -> Result<bool, String> {
         write(&file, &text)?;
         println!("\n{kind}\n\n{text}\n  {}", options.again(&file, seed));
     }
-    Ok(results.failures.is_empty() && results.inconclusive < results.runs)
+    Ok(results.failures.is_empty() && results.inconclusive == 0 && results.runs > 0)
 }
 
 /// Runs the seeds on several threads, until they or the time are used up.

@@ -35,8 +35,6 @@ use std::time::Duration;
 /// How many findings of a judge are printed.
 const SHOWN: usize = 3;
 
-const INVALID: &str = "a reply is invalid";
-
 /// Runs a plan, and judges it.
 pub fn run(
     file: &Path,
@@ -55,10 +53,7 @@ pub fn run(
         perform(&site, &shared, scope)
     });
     site.shut_down().iter().for_each(|warning| say!("warning: {warning}"));
-    shared
-        .complaints()
-        .into_iter()
-        .for_each(|it| site.fail(Judge::Clients, format!("{INVALID}: {it}")));
+    judge_replies(&site, shared.complaints());
     judges::judge(&mut site.record());
     let code = conclude(&site, done.is_ok());
     done.map(|()| code).map_err(|why| match why.starts_with("line ") {
@@ -108,7 +103,9 @@ fn perform<'scope>(
     repair::repair(site)?;
     shared.stop.store(true, Relaxed);
     clients.join().map_err(|_| "a client has panicked")??;
-    writers::check_all(site, Session::new(&clients_of(site), 0));
+    let last = clients_of(site);
+    writers::check_all(site, Session::new(&last, 0));
+    judge_replies(site, last.complaints());
     Ok(())
 }
 
@@ -145,12 +142,23 @@ fn run_clients(site: &Site<'_>, shared: &Shared) -> Result<(), String> {
     Ok(())
 }
 
+/// Fails the run for each reply that a client could not understand.
+fn judge_replies(site: &Site<'_>, complaints: Vec<String>) {
+    for complaint in complaints {
+        site.fail(Judge::Clients, format!("a reply is invalid: {complaint}"));
+    }
+}
+
 /// Judges the workloads of an ordinary torture, which know of no write that may be lost.
 fn judge_workloads(site: &Site<'_>, clients: Clients) {
     let (seen, histories, complaints) = clients.stop();
-    complaints.into_iter().for_each(|it| site.fail(Judge::Clients, format!("{INVALID}: {it}")));
-    if site.ledger.has_forgiven() {
-        return site.pass(Judge::Clients);
+    judge_replies(site, complaints);
+    if site.ledger.has_forgiven() || site.plan.workloads.is_empty() {
+        let mut record = site.record();
+        if record.has_valid_reply {
+            record.check(Judge::Clients, None);
+        }
+        return;
     }
     let run = Run {
         workloads: site.plan.workloads.clone(),

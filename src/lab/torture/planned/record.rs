@@ -182,6 +182,8 @@ pub struct Record {
     pub served: BTreeMap<u32, Vec<Duration>>,
     /// The runs of `status` that said `HEALTHY`.
     pub healthy: Vec<Span>,
+    /// Whether a client has understood the reply to a read.
+    pub has_valid_reply: bool,
     /// Whether the cluster was healthy at the end.
     pub has_healed: bool,
     /// How many checks each judge has passed, and what the others found.

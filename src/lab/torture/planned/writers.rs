@@ -57,6 +57,7 @@ fn read(site: &Site<'_>, session: &mut Session<'_>, keys: &[usize]) -> bool {
     let Some((sent, Some(values))) = session.ask::<Vec<u64>>(&command, values) else {
         return false;
     };
+    site.record().has_valid_reply = true;
     let is_evidence = values.iter().any(|value| *value > 0);
     let objection =
         keys.iter().zip(values).find_map(|(index, it)| site.ledger.objection(*index, it));
