@@ -23,7 +23,7 @@ pub enum Judge {
     Durable,
     /// Collections, expiry, `WATCH` and functions answer as one plain store would.
     Plain,
-    /// No node exits without a reason, and none has other data than its peers.
+    /// No node exits or leaves QUIC without a reason, and none has other data than its peers.
     Nodes,
     /// The workloads of `torture` find no violation, and no reply is invalid.
     Clients,

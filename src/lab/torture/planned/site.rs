@@ -36,6 +36,9 @@ const REFUSED: i32 = 78;
 /// What a removed node says: it has heard of that, or the command has changed its own file.
 const FORGOTTEN: [&str; 2] = ["has forgotten this node", "the cluster file has no node"];
 
+/// What a node says when it leaves QUIC for the earlier transport.
+const FALLS_BACK: &str = "this peer answers, but not over QUIC";
+
 /// The programs of the nodes and of the operators.
 pub struct Programs {
     pub current: PathBuf,
@@ -332,11 +335,17 @@ impl<'a> Site<'a> {
         Host::all().for_each(|host| self.with(host, |it| it.holds += 1));
         self.terminate(&Vec::from_iter(Host::all()));
         let ids = Vec::from_iter(self.record().nodes.keys().copied());
+        // Earlier releases fall back for mere loss.
+        let may_fall_back =
+            self.plan.is_earlier || self.record().faults.iter().any(|it| it.kind == "mtu");
         let mut warnings = BTreeMap::new();
         for id in ids {
             let log = fs::read_to_string(log_of(id)).unwrap_or_default();
             if log.contains(DATA_DIFFERS) {
                 self.fail(Judge::Nodes, format!("members have different data: see log-{id}"));
+            }
+            if log.contains(FALLS_BACK) && !may_fall_back {
+                self.fail(Judge::Nodes, format!("a link leaves QUIC on a wide path: see log-{id}"));
             }
             for (_, text) in log.lines().filter_map(|line| line.split_once(" WARN ")) {
                 let kind = String::from_iter(text.chars().filter(|it| it.is_alphabetic()).take(60));
