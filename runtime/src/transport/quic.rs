@@ -156,9 +156,9 @@ impl Quic {
     }
 
     /// Notes that a peer has answered [`Host::ask_for_echo`].
-    pub fn on_echo(&mut self, from: SocketAddr) {
+    pub fn on_echo(&mut self, from: SocketAddr, number: u64, now: Instant) {
         if let Some(peer) = self.peers.get_mut(&normalize(from)) {
-            peer.on_echo(from);
+            peer.on_echo(from, number, now);
         }
     }
 
@@ -309,8 +309,11 @@ impl Quic {
         for (address, peer) in &mut self.peers {
             peer.maintain(*address, host, now);
             let keys = peer.keys_to_dial(credentials, now);
-            if keys > 0 && host.has_session(*address) && peer.begin_probe() {
-                host.ask_for_echo(self.own.actor, *address);
+            if keys > 0
+                && host.has_session(*address)
+                && let Some(number) = peer.next_probe()
+            {
+                host.ask_for_echo(self.own.actor, *address, number);
             }
             // The newest key comes last, and so has the highest generation.
             for credentials in credentials[..keys].iter().rev() {

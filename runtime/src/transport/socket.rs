@@ -133,8 +133,8 @@ impl Host for SharedSocket {
         self.sessions.answers(peer)
     }
 
-    fn ask_for_echo(&self, src: Id, to: SocketAddr) {
-        self.probe(&Probe::beside_quic(src), to);
+    fn ask_for_echo(&self, src: Id, to: SocketAddr, number: u64) {
+        self.probe(&Probe::beside_quic(src, number), to);
     }
 
     fn refuse(&self, from: SocketAddr, rejection: Rejection) {

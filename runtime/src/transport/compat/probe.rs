@@ -42,18 +42,11 @@ impl Probe {
     /// The number of QUIC's probes. Those of a path count up from a random one.
     const BESIDE_QUIC: u64 = u64::MAX;
 
-    /// Returns the short probe that goes with an attempt to open a QUIC connection.
-    pub fn beside_quic(src: Id) -> Self {
+    /// Returns the short probe that goes with an attempt to open a QUIC connection. Its `mark`
+    /// tells the attempts apart.
+    pub fn beside_quic(src: Id, mark: u64) -> Self {
         let length = Self::SHORT as u32;
-        Probe {
-            src,
-            dst: src,
-            is_echo: false,
-            number: Self::BESIDE_QUIC,
-            mark: 0,
-            length,
-            share: 0,
-        }
+        Probe { src, dst: src, is_echo: false, number: Self::BESIDE_QUIC, mark, length, share: 0 }
     }
 
     /// Returns whether this is the reply to such a probe.

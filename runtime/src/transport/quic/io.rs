@@ -26,7 +26,7 @@ pub(in crate::transport) trait Host {
     /// Returns whether a peer answers the earlier transport's handshakes.
     fn has_session(&self, peer: SocketAddr) -> bool;
     /// Sends a peer one short probe of the earlier transport, in the name of a local actor.
-    fn ask_for_echo(&self, src: Id, to: SocketAddr);
+    fn ask_for_echo(&self, src: Id, to: SocketAddr, number: u64);
     /// Counts a rejected datagram.
     fn refuse(&self, from: SocketAddr, rejection: Rejection);
     fn counters(&self) -> &AtomicCounters;

@@ -17,7 +17,8 @@
 //! switched off. Messages then have to take the earlier transport. Mere loss must not cause that,
 //! so each attempt to connect goes with one short probe of that transport. Both need one round
 //! trip, so loss stops them equally often. A node falls back only after [`ECHOES`] probes have come
-//! back and no attempt has succeeded. It goes on dialing, and the first connection ends that.
+//! back and no attempt has succeeded. The next attempt follows each echo at once, so that takes
+//! about a second on a short link. The node goes on dialing, and the first connection ends that.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -40,6 +41,9 @@ const EAGER: Duration = Duration::from_secs(5);
 /// the chance that loss is the reason.
 const ECHOES: u32 = 16;
 
+/// An echo after so many further attempts proves nothing, since its own may have been given up.
+const LATE_ECHO: u64 = HANDSHAKES as u64 / 2 - 1;
+
 /// Maximum number of unfinished handshakes with one peer, in each direction.
 const HANDSHAKES: usize = 8;
 
@@ -56,10 +60,7 @@ pub(super) struct Peer {
     pub links: Vec<Link>,
     /// Whether messages take the earlier transport until a connection is ready.
     pub falls_back: bool,
-    /// How many probes have come back since the last connection.
-    echoes: u32,
-    /// Whether none has come back since the last was sent. So duplicates do not count.
-    awaits_echo: bool,
+    probes: Probes,
     /// When it last had a connection, or answered the earlier transport.
     heard: Instant,
     /// The boot id from the latest handshake.
@@ -69,13 +70,24 @@ pub(super) struct Peer {
     pub next_dial: Instant,
 }
 
+/// The probes that go with the attempts to connect.
+#[derive(Default)]
+struct Probes {
+    /// The number of the last one sent, and the highest whose echo can no longer count.
+    sent: u64,
+    settled: u64,
+    /// How many have come back in time since the last connection.
+    echoes: u32,
+    /// Whether one has come back late, so that attempts need more time.
+    is_late: bool,
+}
+
 impl Peer {
     pub fn new(now: Instant) -> Self {
         Peer {
             links: Vec::new(),
             falls_back: false,
-            echoes: 0,
-            awaits_echo: false,
+            probes: Probes::default(),
             heard: now,
             boot_id: None,
             generation: 0,
@@ -121,7 +133,9 @@ impl Peer {
         self.links.iter_mut().filter(is_stale).for_each(|link| link.close(now));
         self.links[index].peer = Some(other);
         self.generation = self.generation.max(other.generation);
-        (self.falls_back, self.echoes, self.awaits_echo) = (false, 0, false);
+        self.falls_back = false;
+        let sent = self.probes.sent;
+        self.probes = Probes { sent, settled: sent, ..Probes::default() };
         self.next_dial = self.next_dial.min(now + DIAL_INTERVAL);
         self.boot_id.replace(other.boot_id).is_some_and(|before| before != other.boot_id)
     }
@@ -143,24 +157,35 @@ impl Peer {
         }
     }
 
-    /// Returns whether an attempt to connect needs a probe beside it, which the caller then sends.
-    pub fn begin_probe(&mut self) -> bool {
-        self.awaits_echo = self.is_probing();
-        self.awaits_echo
+    /// Returns the number of the probe for an attempt to connect, if that needs one.
+    pub fn next_probe(&mut self) -> Option<u64> {
+        self.is_probing().then(|| {
+            self.probes.sent += 1;
+            self.probes.sent
+        })
     }
 
     /// Returns whether there is neither a connection nor the evidence that there can be none.
     fn is_probing(&self) -> bool {
-        self.current().is_none() && self.echoes < ECHOES
+        self.current().is_none() && self.probes.echoes < ECHOES
     }
 
     /// Counts a probe that has come back, and decides whether to fall back.
-    pub fn on_echo(&mut self, address: SocketAddr) {
-        if !std::mem::take(&mut self.awaits_echo) {
+    pub fn on_echo(&mut self, address: SocketAddr, number: u64, now: Instant) {
+        let Probes { sent, settled, .. } = self.probes;
+        if number <= settled || sent < number || !self.is_probing() {
             return;
         }
-        self.echoes += 1;
-        if self.echoes == ECHOES {
+        self.probes.settled = number;
+        if sent - number >= LATE_ECHO {
+            self.probes.is_late = true;
+            return;
+        }
+        if number == sent {
+            self.next_dial = now;
+        }
+        self.probes.echoes += 1;
+        if self.probes.echoes == ECHOES {
             self.falls_back = true;
             tracing::warn!(
                 peer = %address,
@@ -178,7 +203,7 @@ impl Peer {
         if wanted == 0 || now < self.next_dial {
             return 0;
         }
-        let is_eager = self.is_probing() && now < self.heard + EAGER;
+        let is_eager = self.is_probing() && !self.probes.is_late && now < self.heard + EAGER;
         self.next_dial = now + if is_eager { DIAL_INTERVAL } else { SLOW_DIAL_INTERVAL };
         wanted
     }

@@ -16,7 +16,7 @@ const MS: Duration = Duration::from_millis(1);
 struct Socket {
     sent: RefCell<Vec<Vec<u8>>>,
     has_session: Cell<bool>,
-    has_asked_for_echo: Cell<bool>,
+    probe: Cell<Option<u64>>,
     is_half_full: Cell<bool>,
     counters: AtomicCounters,
     transfers: Transfers,
@@ -41,8 +41,8 @@ impl Host for Socket {
     fn has_session(&self, _: SocketAddr) -> bool {
         self.has_session.get()
     }
-    fn ask_for_echo(&self, _: Id, _: SocketAddr) {
-        self.has_asked_for_echo.set(true);
+    fn ask_for_echo(&self, _: Id, _: SocketAddr, number: u64) {
+        self.probe.set(Some(number));
     }
     fn refuse(&self, _: SocketAddr, _: Rejection) {
         add(&self.counters.of_no_link, 1);
@@ -63,6 +63,8 @@ struct Node {
     /// The packets on their way to this node, and when that direction is free again.
     arriving: VecDeque<(Instant, Vec<u8>)>,
     free_at: Instant,
+    /// The echoes on their way to it.
+    echoes: VecDeque<(Instant, u64)>,
 }
 
 fn address(node: usize) -> SocketAddr {
@@ -105,14 +107,21 @@ impl Node {
         let socket = Socket {
             sent: RefCell::default(),
             has_session: Cell::new(false),
-            has_asked_for_echo: Cell::new(false),
+            probe: Cell::new(None),
             is_half_full: Cell::new(false),
             counters: AtomicCounters::default(),
             transfers: Transfers::new(MS, 0),
         };
         quic.set_peers(&[address(1 - id)], id.into(), &socket, now);
         quic.start_dialing(&socket);
-        Node { quic, socket, inbox: Vec::new(), arriving: VecDeque::new(), free_at: now }
+        Node {
+            quic,
+            socket,
+            inbox: Vec::new(),
+            arriving: VecDeque::new(),
+            free_at: now,
+            echoes: VecDeque::new(),
+        }
     }
 }
 
@@ -187,7 +196,7 @@ impl Pair {
 
     fn turn(&mut self, id: usize) {
         let (now, sent) = (self.now, self.nodes[1 - id].socket.sent.take());
-        let Node { quic, socket, inbox, arriving, free_at } = &mut self.nodes[id];
+        let Node { quic, socket, inbox, arriving, free_at, echoes } = &mut self.nodes[id];
         for packet in sent {
             self.offered += packet.len();
             if *free_at > now + 30 * MS {
@@ -204,9 +213,11 @@ impl Pair {
         let mut received = Vec::new();
         quic.turn(&mut packets, &mut received, socket, now);
         received.iter().for_each(|(_, item)| deliver(item, inbox));
-        if socket.has_asked_for_echo.take() && (0..2).all(|_| self.rng.f64() >= self.loss) {
+        let probe = socket.probe.take().filter(|_| (0..2).all(|_| self.rng.f64() >= self.loss));
+        echoes.extend(probe.map(|number| (now + 2 * self.delay, number)));
+        for (_, number) in echoes.drain(..echoes.partition_point(|(at, _)| *at <= now)) {
             // The network repeats it.
-            (0..3).for_each(|_| quic.on_echo(address(1 - id)));
+            (0..3).for_each(|_| quic.on_echo(address(1 - id), number, now));
         }
     }
 
@@ -359,7 +370,7 @@ fn a_path_that_narrows_gets_shorter_packets_and_then_the_earlier_transport() {
     pair.run(6000);
     pair.longest = 1100;
     pair.send(0, Stream::Short, &[(2, 50_000)]);
-    pair.run(8500);
+    pair.run(6500);
     assert_eq!(pair.routes(), [Route::Compat; 2]);
     pair.longest = 1472;
     pair.run(1200);
@@ -380,6 +391,21 @@ fn loss_and_cuts_never_lead_to_the_earlier_transport() {
 }
 
 #[test]
+fn a_long_round_trip_leads_to_quic_unless_the_path_is_narrow() {
+    for (longest, delay, route) in
+        [(1472, 400, Route::Quic), (1472, 1000, Route::Quic), (1100, 400, Route::Compat)]
+    {
+        let mut pair = Pair { longest, delay: delay * MS, ..Pair::new() };
+        pair.nodes.iter().for_each(|node| node.socket.has_session.set(true));
+        for _ in 0..200 {
+            pair.run(100);
+            assert!(route == Route::Compat || !pair.routes().contains(&Route::Compat), "{delay}");
+        }
+        assert_eq!(pair.routes(), [route; 2], "{delay}");
+    }
+}
+
+#[test]
 fn a_path_that_is_narrow_and_lossy_gets_the_earlier_transport() {
     let mut pair = Pair { longest: 1100, loss: 0.3, ..Pair::new() };
     pair.nodes.iter().for_each(|node| node.socket.has_session.set(true));
@@ -394,7 +420,7 @@ fn an_idle_connection_notices_that_its_path_has_narrowed() {
         pair.nodes.iter().for_each(|node| node.socket.has_session.set(true));
         let opened = pair.links(0).iter().map(|link| link.since).max();
         pair.longest = longest;
-        for _ in 0..85 {
+        for _ in 0..65 {
             pair.send(0, Stream::Urgent, &[(1, 20)]);
             pair.run(100);
         }

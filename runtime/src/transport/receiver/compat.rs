@@ -96,7 +96,9 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             let share = shared.buffer / self.peers.len().clamp(SHARES.0, SHARES.1);
             shared.probe(&probe.echo(share), from);
         } else if probe.is_for_quic() {
-            shared.quic().into_iter().for_each(|mut quic| quic.on_echo(from));
+            if let Some(mut quic) = shared.quic() {
+                quic.on_echo(from, probe.mark, Instant::now());
+            }
         } else if let Some(path) = shared.paths.get(from).filter(|_| probe.is_echo) {
             path.echoed(probe, shared);
         }
