@@ -287,6 +287,7 @@ where
             journal,
             options,
             switched,
+            has_recycled: false,
             room: room.clone(),
             memory: memory.unwrap_or(0),
             demand: Demand::default(),

@@ -114,13 +114,20 @@ fn the_files_of_a_small_and_busy_store_grow_within_the_memory() {
                 .unwrap();
         journal.upgrade().request();
         let mut store = load(&mut journal).remove(0);
-        // A commit takes a block, so these fill the longest file four times.
-        for commit in 0..1024 {
-            store.put(Key(commit % 10), commit.to_string());
+        let length = || {
+            let files = fs::read_dir(&folder).unwrap();
+            files.map(|it| it.unwrap().metadata().unwrap().len() as usize).max().unwrap()
+        };
+        let mut commit = |number: u32| {
+            store.put(Key(number % 10), number.to_string());
             journal.commit(&mut vec![(0, store.clone())]).unwrap();
-        }
-        let files = fs::read_dir(&folder).unwrap().map(|it| it.unwrap().metadata().unwrap().len());
-        assert_eq!(files.max(), Some((longest * SMALL.most) as u64));
+            // A file grows only while checkpoints keep up.
+            std::thread::sleep(Duration::from_millis(1));
+        };
+        (0..30_000).take_while(|_| length() < longest * SMALL.most).for_each(&mut commit);
+        // A commit takes a block, so these fill the longest file twice more.
+        (0..512).for_each(commit);
+        assert_eq!(length(), longest * SMALL.most);
         assert_eq!(all_rows(copy(dir.path()).path())[0], rows(&store));
     }
 }

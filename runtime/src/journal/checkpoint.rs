@@ -26,6 +26,8 @@ const FAST_FILL: Duration = Duration::from_secs(4);
 const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
 /// Bytes of writes in such an interval from which the memory of checkpoints is kept for reuse.
 const BUSY_BYTES: usize = 512 << 10;
+/// How long it is kept at most, since a large save may have left far more than the load needs.
+const KEEP_MEMORY: Duration = Duration::from_secs(30);
 /// How many times [`JournalOptions::lag`] a write may wait for its journal file to fill.
 const MAX_LAGS: u32 = 64;
 /// Bytes by which a journal file grows between two syncs, behind which records queue.
@@ -249,8 +251,10 @@ pub(super) struct Checkpointer<K, V> {
     /// The journal's id.
     pub journal: u128,
     pub options: JournalOptions,
-    /// When a journal file was last recycled.
+    /// When a journal file was last recycled, or else when the journal was opened.
     pub switched: Instant,
+    /// Until it has, a full file may have been filled before the start.
+    pub has_recycled: bool,
     pub room: FreeSpace,
     /// The memory within which checkpoints may grow.
     pub memory: usize,
@@ -268,18 +272,20 @@ where
         let shared = Arc::clone(&self.shared);
         let mut fails = FailsWhenDropped { shared: &shared, error: None };
         keep_malloc_memory(self.options.most / 4);
+        let mut released = Instant::now();
         loop {
             let work = self.wait();
-            let is_under_load = work.is_under_load;
+            let keeps_memory = work.is_under_load && released.elapsed() < KEEP_MEMORY;
             match self.checkpoint(work) {
                 Err(error) => return fails.error = Some(error),
                 Ok(false) => return,
                 // The next checkpoint will soon need as much memory.
-                Ok(true) if is_under_load => {}
+                Ok(true) if keeps_memory => {}
                 Ok(true) => {
                     free_spare_buffers();
                     release_malloc_memory();
                     release();
+                    released = Instant::now();
                 }
             }
         }
@@ -325,7 +331,9 @@ where
         if !self.apply(work.saves, work.left.is_some(), was_behind)? {
             return Ok(false);
         }
-        if let Some(left) = &work.left {
+        if let Some(left) = &work.left
+            && mem::replace(&mut self.has_recycled, true)
+        {
             let took = self.switched.elapsed();
             self.demand.note_full_file(self.options.most, left.header.size, took);
         }
@@ -414,12 +422,10 @@ where
         // Space for what longer files hold is taken now, before another program can fill the disk.
         let waiting = 2 * self.shared.plan().bytes.saturating_sub(usual) as u64;
         let leaves = self.stores.iter().map(LmdbDisk::leaf_bytes).max().unwrap_or(0);
-        for store in &self.stores {
-            largest = largest.max(store.keep_free(if store.leaf_bytes() == leaves {
-                waiting
-            } else {
-                0
-            })?);
+        let growing = self.stores.iter().position(|store| store.leaf_bytes() == leaves);
+        for (index, store) in self.stores.iter().enumerate() {
+            let needed = if growing == Some(index) { waiting } else { 0 };
+            largest = largest.max(store.keep_free(needed)?);
         }
         // All commits wait for an upgrade, so none may find a long checkpoint under way.
         let is_upgraded = self.stores.iter().all(|store| store.marked_format() == FORMAT);
@@ -441,6 +447,10 @@ where
         let wanted =
             if plan.waits { plan.bytes } else { plan.bytes.min(size << u8::from(is_fast)) };
         while size < wanted {
+            // Longer files only save a small store some work, which is worth no pause of writes.
+            if plan.waits && !plan.is_large && self.shared.activity.pressure().is_on() {
+                break;
+            }
             let longer = wanted.min(size + GROWTH_STEP);
             self.shared.activity.set_slice(Some(longer - size));
             if let Err(why) = file.fill(size, longer) {
