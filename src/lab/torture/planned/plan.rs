@@ -15,6 +15,9 @@ const STEPS: usize = 200;
 /// The latest time, and the longest duration.
 const LONGEST: Duration = Duration::from_secs(3600);
 
+/// The length of QUIC's first packets, with the headers of UDP and IPv4.
+const QUIC_MTU: u32 = 1228;
+
 /// The simulator's faults of links, each with the command and the arguments that end it. Those of
 /// `delay` and `sync-time` are in the plan.
 const LINK_FAULTS: [(&str, &str, &str); 7] = [
@@ -140,6 +143,16 @@ pub enum Interruption {
 }
 
 impl Plan {
+    /// Returns whether a fault or a setting may keep QUIC's packets from passing.
+    pub fn may_be_too_narrow_for_quic(&self) -> bool {
+        let narrows = |text: &str| {
+            let mut numbers = text.split(' ').filter_map(|word| word.parse::<u32>().ok());
+            text.split(' ').any(|word| word == "mtu") && numbers.any(|mtu| mtu < QUIC_MTU)
+        };
+        self.steps.iter().any(|step| narrows(&step.text))
+            || self.settings.iter().any(|it| narrows(&format!("{} {}", it.key, it.value)))
+    }
+
     /// Reads a plan. An error names its line.
     pub fn parse(text: &str) -> Result<Plan, String> {
         let mut plan = Plan {

@@ -336,8 +336,7 @@ impl<'a> Site<'a> {
         self.terminate(&Vec::from_iter(Host::all()));
         let ids = Vec::from_iter(self.record().nodes.keys().copied());
         // Earlier releases fall back for mere loss.
-        let may_fall_back =
-            self.plan.is_earlier || self.record().faults.iter().any(|it| it.kind == "mtu");
+        let may_fall_back = self.plan.is_earlier || self.plan.may_be_too_narrow_for_quic();
         let mut warnings = BTreeMap::new();
         for id in ids {
             let log = fs::read_to_string(log_of(id)).unwrap_or_default();
