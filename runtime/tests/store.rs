@@ -91,7 +91,7 @@ fn a_cached_row_needs_no_page() {
     // A direct write drops even mapped pages from the page cache.
     let data = dir.path().join(chainring_runtime::store::DATA);
     let files = ["if", "of"].map(|it| format!("{it}={}", data.display()));
-    let options = ["bs=8M", "conv=notrunc", "oflag=direct"];
+    let options = ["bs=64K", "conv=notrunc", "oflag=direct"];
     let is_copied = Command::new("dd").args(files).args(options).output().unwrap().status.success();
     if !is_copied || store.is_resident(&name(2900)) {
         return println!("this file system keeps all pages in memory");
