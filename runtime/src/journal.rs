@@ -287,7 +287,7 @@ where
             journal,
             options,
             switched,
-            has_recycled: false,
+            inherited_files: 1 + u8::from(is_other_full),
             room: room.clone(),
             memory: memory.unwrap_or(0),
             demand: Demand::default(),

@@ -253,8 +253,8 @@ pub(super) struct Checkpointer<K, V> {
     pub options: JournalOptions,
     /// When a journal file was last recycled, or else when the journal was opened.
     pub switched: Instant,
-    /// Until it has, a full file may have been filled before the start.
-    pub has_recycled: bool,
+    /// How many files have yet to be recycled that may hold writes from before the start.
+    pub inherited_files: u8,
     pub room: FreeSpace,
     /// The memory within which checkpoints may grow.
     pub memory: usize,
@@ -331,11 +331,13 @@ where
         if !self.apply(work.saves, work.left.is_some(), was_behind)? {
             return Ok(false);
         }
-        if let Some(left) = &work.left
-            && mem::replace(&mut self.has_recycled, true)
-        {
-            let took = self.switched.elapsed();
-            self.demand.note_full_file(self.options.most, left.header.size, took);
+        match &work.left {
+            Some(_) if self.inherited_files > 0 => self.inherited_files -= 1,
+            Some(left) => {
+                let took = self.switched.elapsed();
+                self.demand.note_full_file(self.options.most, left.header.size, took);
+            }
+            None => {}
         }
         self.grow_ahead()?;
         // LMDB now has every record of the full journal file, so the file can be recycled.
@@ -448,7 +450,7 @@ where
             if plan.waits { plan.bytes } else { plan.bytes.min(size << u8::from(is_fast)) };
         while size < wanted {
             // Longer files only save a small store some work, which is worth no pause of writes.
-            if plan.waits && !plan.is_large && self.shared.activity.pressure().is_on() {
+            if plan.waits && !plan.is_large && self.shared.activity.pressure().is_nearly_full() {
                 break;
             }
             let longer = wanted.min(size + GROWTH_STEP);

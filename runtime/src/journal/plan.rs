@@ -2,13 +2,13 @@
 //!
 //! LMDB writes a whole page for a changed row, so random writes are cheap only if several of them
 //! share each leaf. A journal file therefore grows to half the size of the largest store's leaves.
-//! It also grows with the rate of writes, since a checkpoint stores only the last write of each key.
+//! It also grows with the rate of writes, since a checkpoint stores only each key's last write.
 //!
 //! # When a checkpoint starts
 //!
 //! With a node's options, a checkpoint starts after four seconds, or when a file is full: at
-//! 32 MiB, or 131,072 writes. From feature level 3 on, a file can grow beyond that, and then holds a
-//! write for each 256 bytes. It grows in two cases:
+//! 32 MiB, or 131,072 writes. From feature level 3 on, a file can grow beyond that, and then holds
+//! a write for each 256 bytes. It grows in two cases:
 //!
 //! - A store is *large*: its leaves take more than 32 MiB.
 //! - A file fills within eight seconds. It then doubles, up to 128 MiB, until one lasts a minute.

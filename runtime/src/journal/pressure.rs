@@ -148,6 +148,12 @@ impl Pressure {
         }
     }
 
+    /// Returns whether the active file has used what a small store may before a checkpoint ends.
+    pub(super) fn is_nearly_full(&self) -> bool {
+        let pace = self.0.pace.lock().unwrap_or_else(PoisonError::into_inner);
+        pace.as_ref().is_some_and(|pace| pace.share > SMALL_LEAD)
+    }
+
     /// Notes that the other file is empty again.
     pub(super) fn end(&self) {
         self.update(|pace| *pace = None);

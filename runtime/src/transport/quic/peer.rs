@@ -17,8 +17,9 @@
 //! switched off. Messages then have to take the earlier transport. Mere loss must not cause that,
 //! so each attempt to connect goes with one short probe of that transport. Both need one round
 //! trip, so loss stops them equally often. A node falls back only after [`ECHOES`] probes have come
-//! back and no attempt has succeeded. The next attempt follows each echo at once, so that takes
-//! about a second on a short link. The node goes on dialing, and the first connection ends that.
+//! back and no attempt has succeeded. A prompt echo brings the next attempt forward, so that takes
+//! about a second on a short link. With a round trip above 3 s no echo counts. The node goes on
+//! dialing, and the first connection ends the fallback.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
