@@ -50,16 +50,13 @@ pub fn run(
     let done = thread::scope(|scope| {
         let _ending = Ending(&site, &shared);
         scope.spawn(|| site.supervise());
-        perform(&site, &shared, scope)
+        perform(file, &site, &shared, scope)
     });
     site.shut_down().iter().for_each(|warning| say!("warning: {warning}"));
     judge_replies(&site, shared.complaints());
     judges::judge(&mut site.record());
     let code = conclude(&site, done.is_ok());
-    done.map(|()| code).map_err(|why| match why.starts_with("line ") {
-        true => format!("{}, {why}", file.display()),
-        false => why,
-    })
+    done.map(|()| code)
 }
 
 /// Ends all threads of a run when it is dropped, also by a panic.
@@ -80,8 +77,9 @@ fn clients_of(site: &Site<'_>) -> Shared {
     shared
 }
 
-/// Runs the plan's steps beside the clients, and then the repair.
+/// Runs the steps of the plan in `file` beside the clients, and then the repair.
 fn perform<'scope>(
+    file: &Path,
     site: &'scope Site<'_>,
     shared: &'scope Shared,
     scope: &'scope Scope<'scope, '_>,
@@ -97,7 +95,8 @@ fn perform<'scope>(
     let steps = site.plan.steps.iter();
     let steps = Vec::from_iter(steps.map(|it| scope.spawn(move || take(site, it, began, end))));
     for step in steps {
-        step.join().map_err(|_| "a step has panicked")??;
+        let done = step.join().map_err(|_| "a step has panicked")?;
+        done.map_err(|why| format!("{}, {why}", file.display()))?;
     }
     site.sleep_until(end);
     repair::repair(site)?;
