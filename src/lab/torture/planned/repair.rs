@@ -10,7 +10,7 @@ use super::monitor::{self, LOOK};
 use super::plan::{self, Action, Maintenance};
 use super::record::{Command, Judge, Node, Span};
 use super::site::Site;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
 use std::time::Duration;
 
@@ -140,6 +140,9 @@ fn heal(site: &Site<'_>, judge: Judge, when: &str) -> Result<bool, String> {
             site.fail(judge, finding);
             return Ok(false);
         }
+        if status.contains("coordinators --count N") {
+            fill_vacancies(site, host)?;
+        }
         thread::sleep(if refusal.is_some() { 3 * AGAIN } else { AGAIN });
     }
 }
@@ -182,6 +185,23 @@ fn replace_lost_nodes(site: &Site<'_>) -> Result<Option<String>, String> {
         }
     }
     Ok(refusal)
+}
+
+/// Chooses new coordinators where the node of one was forgotten, as `status` advises.
+fn fill_vacancies(site: &Site<'_>, host: Host) -> Result<(), String> {
+    let listed = BTreeMap::from_iter(site.record().listed().map(|(id, it)| (id, it.chain)));
+    for chain in BTreeSet::from_iter(listed.values()) {
+        let view = site.record().view(*chain).cloned().unwrap_or_default();
+        if view.coordinators.iter().any(|id| !listed.contains_key(id)) {
+            let count = if view.members.len() < 3 { 1 } else { 3 };
+            let mut line = format!("coordinators --count {count} --timeout 10");
+            if !site.record().is_ring {
+                line += &format!(" --chain {chain}");
+            }
+            commands::run(site, host, &line)?;
+        }
+    }
+    Ok(())
 }
 
 /// Checks that the members of a healthy cluster know its newest views, and the same chains.
