@@ -36,6 +36,7 @@
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::fmt;
+use std::iter;
 use std::marker::PhantomData;
 use std::ops::Range;
 
@@ -44,6 +45,7 @@ use bincode::enc::write::Writer;
 use bincode::error::EncodeError;
 use bytes::Bytes;
 use serde::Serialize;
+use serde::de::value::SeqDeserializer;
 use serde::de::{
     self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess,
     VariantAccess, Visitor,
@@ -221,14 +223,19 @@ pub fn decode_message<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), C
 
 /// Decodes a row or a trace record, which may be longer than [`MAX_BYTES`].
 pub(crate) fn decode_large<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
-    decode_any(bytes, large_weight(bytes, MAX_WEIGHT)).map(|(value, _)| value)
+    decode_any(bytes, large_weight(bytes, MAX_WEIGHT), LastList::Read).map(|(value, _)| value)
+}
+
+/// Works like [`decode_large`], but if the value ends with a list, leaves that empty.
+pub(crate) fn decode_without_last_list<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
+    decode_any(bytes, large_weight(bytes, MAX_WEIGHT), LastList::Skip).map(|(value, _)| value)
 }
 
 /// Decodes a message that may be longer than [`MAX_BYTES`], and returns it with its weight.
 pub(crate) fn decode_large_message<T: DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<(T, usize), CodecError> {
-    decode_any(bytes, large_weight(bytes, MAX_MESSAGE_WEIGHT))
+    decode_any(bytes, large_weight(bytes, MAX_MESSAGE_WEIGHT), LastList::Read)
 }
 
 /// Reads an enum's variant that holds a `u64` and a byte string, without copying. Returns `None` if
@@ -264,19 +271,25 @@ fn decode_within<T: DeserializeOwned>(
     if bytes.len() > MAX_BYTES {
         return Err(CodecError::TooLong { length: bytes.len() });
     }
-    decode_any(bytes, limit)
+    decode_any(bytes, limit, LastList::Read)
 }
 
 /// Decodes a value of any length whose weight is at most `limit`.
-fn decode_any<T: DeserializeOwned>(bytes: &[u8], limit: usize) -> Result<(T, usize), CodecError> {
+fn decode_any<T: DeserializeOwned>(
+    bytes: &[u8],
+    limit: usize,
+    last_list: LastList,
+) -> Result<(T, usize), CodecError> {
     let Some(capacity) = limit.checked_sub(size_of::<T>()) else {
         return Err(CodecError::Decode("it would take too much memory".to_string()));
     };
     let left = Cell::new(capacity);
-    let bound = Bound { elements: bytes.len(), depth: MAX_DEPTH, left: &left };
+    let bound = Bound { elements: bytes.len(), depth: MAX_DEPTH, last_list, left: &left };
     let seed = Bounded { inner: PhantomData::<T>, bound };
     match bincode::serde::seed_decode_from_slice(seed, bytes, CONFIG) {
-        Ok((value, read)) if read == bytes.len() => Ok((value, limit - left.get())),
+        Ok((value, read)) if read == bytes.len() || last_list == LastList::Skip => {
+            Ok((value, limit - left.get()))
+        }
         Ok((_, read)) => Err(CodecError::LeftOver(bytes.len() - read)),
         Err(e) => Err(CodecError::Decode(e.to_string())),
     }
@@ -339,11 +352,20 @@ impl Writer for Parts {
     }
 }
 
+/// What to do with a list after which a value has nothing more.
+#[derive(Clone, Copy, PartialEq)]
+enum LastList {
+    Read,
+    Skip,
+}
+
 /// The remaining decoding limits at one point inside a value.
 #[derive(Clone, Copy)]
 struct Bound<'b> {
     elements: usize,
     depth: u8,
+    /// Invariant: it is `Skip` only where nothing follows.
+    last_list: LastList,
     /// Remaining memory budget of the whole value.
     left: &'b Cell<usize>,
 }
@@ -472,6 +494,9 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Bounded<'_, D> {
 
     #[inline]
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        if self.bound.last_list == LastList::Skip {
+            return visitor.visit_seq(SeqDeserializer::new(iter::empty::<()>()));
+        }
         let visitor = Counted(self.bound.deeper(visitor)?);
         self.inner.deserialize_seq(visitor)
     }
@@ -499,8 +524,8 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Bounded<'_, D> {
 
     #[inline]
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        let visitor = Counted(self.bound.deeper(visitor)?);
-        self.inner.deserialize_map(visitor)
+        let bound = Bound { last_list: LastList::Read, ..self.bound };
+        self.inner.deserialize_map(Counted(bound.deeper(visitor)?))
     }
 
     #[inline]
@@ -704,7 +729,11 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Bounded<'_, A> {
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, A::Error> {
-        self.inner.next_element_seed(self.bound.around(seed))
+        let mut bound = self.bound;
+        if self.inner.size_hint() != Some(1) {
+            bound.last_list = LastList::Read;
+        }
+        self.inner.next_element_seed(bound.around(seed))
     }
 
     #[inline]
@@ -804,6 +833,19 @@ mod tests {
             list: Vec<Sample>,
             array: [u16; 3],
         },
+    }
+
+    #[test]
+    fn only_a_list_that_ends_the_value_is_skipped() {
+        fn skipped<T: Serialize + DeserializeOwned>(value: T) -> T {
+            decode_without_last_list(&encode(&value).unwrap()).unwrap()
+        }
+        assert_eq!(skipped((vec![1], Some((2, vec![3])))), (vec![1], Some((2, vec![]))));
+        assert_eq!(skipped(((1, vec![2]), 3)), ((1, vec![2]), 3));
+        assert_eq!(skipped((vec![vec![1]], 2)), (vec![vec![1]], 2));
+        let map = BTreeMap::from([(1, vec![2]), (3, vec![4])]);
+        assert_eq!(skipped(map.clone()), map);
+        assert_eq!(skipped(sample()), sample());
     }
 
     fn sample() -> Sample {

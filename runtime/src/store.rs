@@ -164,7 +164,7 @@ use chainring_store::{OrderedKey, Store, Versioned, Visitor};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
+use crate::codec::{self, CodecError};
 use crate::disk::{DiskError, Failed};
 
 pub use crate::compat::StoreFailed;
@@ -460,6 +460,10 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> Store<K, V> for LmdbStore<K
         self.row(key, decode_row)
     }
 
+    fn get_without_last_list(&self, key: &K) -> Option<V> {
+        self.row(key, |row| codec::decode_without_last_list(row).map_err(|why| no_row(row, &why)))
+    }
+
     fn get_with(&self, key: &K, each: &mut dyn FnMut(u64, &[u8]))
     where
         V: Versioned,
@@ -565,7 +569,11 @@ fn decode_key<K: OrderedKey>(key: &[u8]) -> Result<K, String> {
 }
 
 fn decode_row<V: DeserializeOwned>(row: &[u8]) -> Result<V, String> {
-    codec::decode_large(row).map_err(|why| format!("its {} bytes are not a row: {why}", row.len()))
+    codec::decode_large(row).map_err(|why| no_row(row, &why))
+}
+
+fn no_row(bytes: &[u8], why: &CodecError) -> String {
+    format!("its {} bytes are not a row: {why}", bytes.len())
 }
 
 /// Returns a row's version and bytes, or `None` for a valid row of another variant.

@@ -409,7 +409,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if !self.serves(id, state, at) {
             return None;
         }
-        let Register { accepted, voted, content, .. } = state.register(at, key);
+        // A read needs no `Content::recent`, which takes longer to decode than all the rest.
+        let row = state.store.get_without_last_list(&Key::Register(at, key.clone()));
+        let (Register { accepted, voted, content, .. }, _) = state.or_missing(row);
         let voted = voted || !self.keeps(Rule::CopyIsNoVote);
         Some(KeyVote { accepted, voted, value: content.value })
     }
@@ -613,7 +615,12 @@ impl<S: Store<Key, Row>> AcceptorState<S> {
 
     /// Returns a key's [`register`](Self::register), and whether it is missing from the store.
     fn find(&self, at: u64, key: &kv::Key) -> (Register, bool) {
-        match self.store.get(&Key::Register(at, key.clone())) {
+        self.or_missing(self.store.get(&Key::Register(at, key.clone())))
+    }
+
+    /// Returns the register in a row or else the one for a missing key, and whether it is that.
+    fn or_missing(&self, row: Option<Row>) -> (Register, bool) {
+        match row {
             Some(Row::Register(register)) => (register, false),
             _ => (Register::missing(&self.floors), true),
         }

@@ -37,7 +37,7 @@ pub struct Content {
     #[serde(with = "crate::kv::held")]
     pub value: Option<Value>,
     /// The latest writes with their outcomes, oldest first. Invariant: their ids differ, and their
-    /// number is at most the cluster's `recent`.
+    /// number is at most the cluster's `recent`. It comes last, so that reads can skip it.
     pub recent: Vec<(OpId, Outcome)>,
 }
 

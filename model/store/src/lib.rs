@@ -73,6 +73,12 @@ pub trait Store<K, V>: Clone + Debug + PartialEq + Hash {
     /// Returns the row at `key`.
     fn get(&self, key: &K) -> Option<V>;
 
+    /// Works like [`get`](Self::get), for a caller that ignores the list with which the row ends.
+    /// A store that has to decode its rows may return that list empty.
+    fn get_without_last_list(&self, key: &K) -> Option<V> {
+        self.get(key)
+    }
+
     /// Writes the row at `key`.
     fn put(&mut self, key: K, row: V);
 
