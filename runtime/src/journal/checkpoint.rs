@@ -20,8 +20,6 @@ use crate::disk::{Disk, DiskError};
 use crate::store::{FORMAT, JournalPosition, LmdbDisk, LmdbStore, SliceLimit, UNSLICED};
 use crate::store::{free_spare_buffers, growth_limit};
 
-/// A journal file that fills within this time is enlarged.
-const FAST_FILL: Duration = Duration::from_secs(4);
 /// Interval of the stores' periodic maintenance.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
 /// Bytes of writes in such an interval from which the memory of checkpoints is kept for reuse.
@@ -432,22 +430,20 @@ where
         // All commits wait for an upgrade, so none may find a long checkpoint under way.
         let is_upgraded = self.stores.iter().all(|store| store.marked_format() == FORMAT);
         let memory = if is_upgraded { self.memory } else { 0 };
-        self.demand.leaves = leaves;
         self.demand.note_age(self.switched.elapsed());
         let disk = growth_limit(&self.shared.dir, 0);
-        let plan = Plan::new(usual, memory, self.demand, largest.1, disk);
+        let plan = Plan::new(usual, memory, self.demand, leaves, largest.1, disk);
         self.stores.iter().for_each(|store| store.published().size_tables(plan.bytes / 4));
         self.shared.lock().plan = plan;
         self.room.0.store(largest.1, Ordering::Relaxed);
         Ok(())
     }
 
-    /// Recycles a checkpointed file. It takes the planned length, or doubles if it filled quickly.
+    /// Recycles a checkpointed file. It takes the planned length, or less if writes are rare.
     fn recycle(&mut self, mut file: JournalFile, record: u64) -> Result<JournalFile, DiskError> {
         let (Header { generation, mut size, .. }, plan) = (file.header, self.shared.plan());
-        let is_fast = mem::replace(&mut self.switched, Instant::now()).elapsed() < FAST_FILL;
-        let wanted =
-            if plan.waits { plan.bytes } else { plan.bytes.min(size << u8::from(is_fast)) };
+        self.switched = Instant::now();
+        let wanted = if plan.waits { plan.bytes } else { plan.bytes.min(size.max(self.demand.0)) };
         while size < wanted {
             // Longer files only save a small store some work, which is worth no pause of writes.
             if plan.waits && !plan.is_large && self.shared.activity.pressure().is_nearly_full() {

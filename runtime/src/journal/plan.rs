@@ -6,12 +6,13 @@
 //!
 //! # When a checkpoint starts
 //!
-//! With a node's options, a checkpoint starts after four seconds, or when a file is full: at
-//! 32 MiB, or 131,072 writes. From feature level 3 on, a file can grow beyond that, and then holds
-//! a write for each 256 bytes. It grows in two cases:
+//! With a node's options, a checkpoint starts after four seconds, or when a file is full. Files
+//! start short, and double when one fills within eight seconds. Their usual length is 32 MiB, or
+//! 131,072 writes. From feature level 3 on, a file can grow beyond that, and then holds a write for
+//! each 256 bytes. It does so in two cases:
 //!
 //! - A store is *large*: its leaves take more than 32 MiB.
-//! - A file fills within eight seconds. It then doubles, up to 128 MiB, until one lasts a minute.
+//! - Files still fill within eight seconds. They double up to 128 MiB, until one lasts a minute.
 //!
 //! With at least 1 GiB of room, a checkpoint then waits until a file is full, four seconds pass
 //! without a write, or 256 seconds in all. A node that stops gives it two seconds, and replays the
@@ -69,40 +70,42 @@ pub(super) struct Plan {
     pub waits: bool,
 }
 
-/// What asks for long files.
+/// The length of a file that suits the rate of writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Demand {
-    /// The bytes of the largest store's leaves.
-    pub leaves: u64,
-    /// The length that suits the rate of writes, or 0.
-    busy: usize,
-}
+pub(super) struct Demand(pub usize);
 
 impl Demand {
     /// Notes how long it took to fill a file of this `length`.
     pub fn note_full_file(&mut self, usual: usize, length: usize, took: Duration) {
-        if length >= usual && took < BUSY_FILL {
-            self.busy = self.busy.max(2 * length).min(usual * MAX_BUSY_GROWTH);
+        if took < BUSY_FILL {
+            self.0 = self.0.max(2 * length).min(usual * MAX_BUSY_GROWTH);
         }
     }
 
     /// Notes for how long the active file has been in use.
     pub fn note_age(&mut self, age: Duration) {
         if age >= CALM_FILL {
-            self.busy = 0;
+            self.0 = 0;
         }
     }
 }
 
 impl Plan {
-    /// Plans for files of the `usual` length, and a store with these bytes of `room`. That includes
-    /// its free pages, whereas a journal can use only the free bytes of the `disk`.
-    pub fn new(usual: usize, memory: usize, demand: Demand, room: u64, disk: u64) -> Self {
-        let Demand { leaves, busy } = demand;
+    /// Plans for files of the `usual` length, and a store with these bytes of `leaves` and `room`.
+    /// That includes its free pages, whereas a journal can use only the free bytes of the `disk`.
+    pub fn new(
+        usual: usize,
+        memory: usize,
+        demand: Demand,
+        leaves: u64,
+        room: u64,
+        disk: u64,
+    ) -> Self {
         let is_large = leaves > usual as u64;
         let space = (room.min(disk) / SPACE_PER_BYTE) as usize;
         let allowed = (memory / MEMORY_PER_BYTE).min(space);
-        let wanted = busy.max((leaves / 2) as usize).min(allowed).clamp(usual, usual * MAX_GROWTH);
+        let wanted = demand.0.max((leaves / 2) as usize);
+        let wanted = wanted.min(allowed).clamp(usual, usual * MAX_GROWTH);
         let quarters = wanted / (usual / 4);
         let mut writes = USUAL_WRITES / 4 * quarters as u64;
         // No checkpoint copies more than all leaves.
@@ -128,17 +131,13 @@ mod tests {
 
     const USUAL: usize = 32 << 20;
 
-    fn leaves_of(leaves: u64) -> Demand {
-        Demand { leaves, ..Demand::default() }
-    }
-
     #[test]
     fn checkpoints_follow_the_rate_of_writes_within_memory_and_space() {
         let plan = |demand, memory: usize, room: u64| {
-            let plan = Plan::new(USUAL, memory << 20, demand, room << 20, u64::MAX);
+            let plan = Plan::new(USUAL, memory << 20, demand, 12 << 20, room << 20, u64::MAX);
             (plan.bytes >> 20, plan.writes >> 10, plan.waits)
         };
-        let mut demand = leaves_of(12 << 20);
+        let mut demand = Demand::default();
         for (length, seconds, expected) in [
             (16, 1, (32, 128, false)),
             (32, 8, (32, 128, false)),
@@ -176,7 +175,7 @@ mod tests {
             ((4096, 9000, 300), (32, 16, false)),
         ] {
             let plan =
-                Plan::new(USUAL, memory << 20, leaves_of(leaves << 20), room << 20, u64::MAX);
+                Plan::new(USUAL, memory << 20, Demand(0), leaves << 20, room << 20, u64::MAX);
             assert_eq!((plan.bytes >> 20, plan.writes >> 10, plan.waits), expected);
         }
     }
@@ -184,7 +183,7 @@ mod tests {
     #[test]
     fn free_pages_of_a_store_are_no_space_for_the_journal() {
         for (disk, expected) in [(0, (32, 32)), (1024, (64, 128)), (99_999, (256, 512))] {
-            let plan = Plan::new(USUAL, 4 << 30, leaves_of(9 << 30), 99 << 30, disk << 20);
+            let plan = Plan::new(USUAL, 4 << 30, Demand(0), 9 << 30, 99 << 30, disk << 20);
             assert_eq!((plan.bytes >> 20, plan.extended >> 20), expected);
         }
     }
