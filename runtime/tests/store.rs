@@ -94,7 +94,9 @@ fn a_cached_row_needs_no_page() {
     let options = ["bs=64K", "conv=notrunc", "oflag=direct"];
     let is_copied = Command::new("dd").args(files).args(options).output().unwrap().status.success();
     if !is_copied || store.is_resident(&name(2900)) {
-        return println!("this file system keeps all pages in memory");
+        let why = "this file system keeps all pages in memory";
+        assert!(std::env::var_os("CHAINRING_ALL_TOOLS").is_none(), "nothing may be skipped: {why}");
+        return println!("{why}");
     }
     assert!(store.is_resident(&name(1500)));
 }

@@ -190,8 +190,7 @@ impl Layers {
     }
 
     /// Returns whether a memtable has a write of this key, as of sequence number `tip`.
-    pub fn has_written(&self, key: &[u8], tip: u64) -> bool {
-        let hashed = (key, super::memtable::hash(key));
+    pub fn has_written(&self, hashed: (&[u8], u64), tip: u64) -> bool {
         self.tables(tip).any(|(table, upto)| table.find(hashed, upto, |_| ()).is_some())
     }
 

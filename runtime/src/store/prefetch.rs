@@ -18,7 +18,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         let (Origin::Disk { base, .. }, key) = (&self.layers.origin, key.to_bytes()) else {
             return true;
         };
-        self.layers.has_written(&key, self.stamp()) || base.is_resident((&key, hash(&key)))
+        let hashed = (&key[..], hash(&key));
+        self.layers.has_written(hashed, self.stamp()) || base.is_resident(hashed)
     }
 
     /// Returns a handle on the newest LMDB commit. Reading it locks none of an actor's memtables.
