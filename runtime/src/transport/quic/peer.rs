@@ -18,8 +18,10 @@
 //! so each attempt to connect goes with one short probe of that transport. Both need one round
 //! trip, so loss stops them equally often. A node falls back only after [`ECHOES`] probes have come
 //! back and no attempt has succeeded. A prompt echo brings the next attempt forward, so that takes
-//! about a second on a short link. With a round trip above 3 s no echo counts. The node goes on
-//! dialing, and the first connection ends the fallback.
+//! about a second on a short link. With a round trip above 3 s no echo counts, since a full queue
+//! may then be what stops the handshakes. The node goes on dialing, and the first connection ends
+//! the fallback. When a cluster begins to use QUIC, a link keeps the earlier transport until it
+//! connects.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

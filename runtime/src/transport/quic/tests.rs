@@ -392,9 +392,12 @@ fn loss_and_cuts_never_lead_to_the_earlier_transport() {
 
 #[test]
 fn a_long_round_trip_leads_to_quic_unless_the_path_is_narrow() {
-    for (longest, delay, route) in
-        [(1472, 400, Route::Quic), (1472, 1000, Route::Quic), (1100, 400, Route::Compat)]
-    {
+    for (longest, delay, route) in [
+        (1472, 400, Route::Quic),
+        (1472, 1000, Route::Quic),
+        (1472, 3000, Route::Connecting),
+        (1100, 400, Route::Compat),
+    ] {
         let mut pair = Pair { longest, delay: delay * MS, ..Pair::new() };
         pair.nodes.iter().for_each(|node| node.socket.has_session.set(true));
         for _ in 0..200 {
