@@ -15,8 +15,9 @@ const STEPS: usize = 200;
 /// The latest time, and the longest duration.
 const LONGEST: Duration = Duration::from_secs(3600);
 
-/// The length of QUIC's first packets, with the headers of UDP and IPv4.
-const QUIC_MTU: u32 = 1228;
+/// The length of QUIC's first packets. A link's MTU also counts the headers of UDP and IPv4.
+const QUIC_PACKET: i64 = 1200;
+const HEADERS: i64 = 28;
 
 /// The simulator's faults of links, each with the command and the arguments that end it. Those of
 /// `delay` and `sync-time` are in the plan.
@@ -145,12 +146,17 @@ pub enum Interruption {
 impl Plan {
     /// Returns whether a fault or a setting may keep QUIC's packets from passing.
     pub fn may_be_too_narrow_for_quic(&self) -> bool {
-        let narrows = |text: &str| {
-            let mut numbers = text.split(' ').filter_map(|word| word.parse::<u32>().ok());
-            text.split(' ').any(|word| word == "mtu") && numbers.any(|mtu| mtu < QUIC_MTU)
+        let sets = |setting: &Setting| {
+            setting.key == "mtu" && setting.value.as_integer().is_some_and(|mtu| mtu < QUIC_PACKET)
         };
-        self.steps.iter().any(|step| narrows(&step.text))
-            || self.settings.iter().any(|it| narrows(&format!("{} {}", it.key, it.value)))
+        let narrows = |step: &Step| match &step.action {
+            Action::Fault(Fault::Links { control: Control { begin: [name, mtu], .. }, .. }, _) => {
+                name == "mtu" && mtu.parse().is_ok_and(|mtu: i64| mtu < QUIC_PACKET + HEADERS)
+            }
+            Action::Maintenance(Maintenance::Edit(_, setting)) => sets(setting),
+            _ => false,
+        };
+        self.steps.iter().any(narrows) || self.settings.iter().any(sets)
     }
 
     /// Reads a plan. An error names its line.
@@ -368,6 +374,20 @@ mod tests {
             panic!()
         };
         assert_eq!(to.len(), 2);
+    }
+
+    #[test]
+    fn only_a_short_mtu_excuses_a_link_without_quic() {
+        for (line, is_narrow) in [
+            ("1s mtu a b 1227 for 2s", true),
+            ("1s mtu a b 1228", false),
+            ("set mtu = 1199", true),
+            ("1s edit a mtu = 1199", true),
+            ("1s edit a mtu = 1200", false),
+            ("1s rate a b 100", false),
+        ] {
+            assert_eq!(parse(line).unwrap().may_be_too_narrow_for_quic(), is_narrow, "{line}");
+        }
     }
 
     #[test]
