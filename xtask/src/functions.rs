@@ -86,12 +86,12 @@ pub fn command(arguments: &[String]) -> Result<(), String> {
     let source = folder.join("source");
     let functions = instrument::copy(root, &source)?;
     let build = ["build", "--profile", &options.profile, "--workspace", "--bin", "chainring"];
-    let program = copy::executable(&source, &folder, &build)?;
-    let runs = Runs { program: &program, folder: &folder, functions: &functions };
     for side in Side::ALL.into_iter().filter(|side| !options.kept.contains(side)) {
+        let program = copy::executable(&source, &folder, &build)?;
+        let runs = Runs { program: &program, folder: &folder, functions: &functions };
         runs.run(side, options.minutes, options.limit)?;
     }
-    let [nodes, models, walks] = Side::ALL.map(|side| runs.marked(side));
+    let [nodes, models, walks] = Side::ALL.map(|side| side.marked(&folder));
     let marked = compare::Marked { nodes: nodes?, models: models?, walks: walks? };
     print!("{}", marked.summary(&functions, &reasons));
     let wrong = marked.complaints(&functions, &reasons);

@@ -44,6 +44,18 @@ impl Side {
             Side::Walks => "walks",
         }
     }
+
+    /// Returns the marks that this side has left below a folder.
+    pub fn marked(self, folder: &Path) -> Result<BTreeSet<String>, String> {
+        let files = fs::read_dir(self.marks(folder));
+        let files =
+            files.map_err(|_| format!("{} have no marks: do not --keep them", self.name()))?;
+        Ok(files.filter_map(|file| file.ok()?.file_name().into_string().ok()).collect())
+    }
+
+    fn marks(self, folder: &Path) -> PathBuf {
+        folder.join("marks").join(self.name())
+    }
 }
 
 /// The marked program, and where its marks and its output go.
@@ -56,7 +68,7 @@ pub struct Runs<'a> {
 impl Runs<'_> {
     /// Replaces the marks of a side. Each torture lasts `minutes`, and each check at most `limit`.
     pub fn run(&self, side: Side, minutes: f64, limit: Duration) -> Result<(), String> {
-        empty(&self.marks(side))?;
+        empty(&side.marks(self.folder))?;
         match side {
             Side::Nodes => self.tortures(minutes),
             Side::Models => {
@@ -72,18 +84,6 @@ impl Runs<'_> {
         }
     }
 
-    /// Returns the marks that a side has left.
-    pub fn marked(&self, side: Side) -> Result<BTreeSet<String>, String> {
-        let files = fs::read_dir(self.marks(side));
-        let files =
-            files.map_err(|_| format!("{} have no marks: do not --keep them", side.name()))?;
-        Ok(files.filter_map(|file| file.ok()?.file_name().into_string().ok()).collect())
-    }
-
-    fn marks(&self, side: Side) -> PathBuf {
-        self.folder.join("marks").join(side.name())
-    }
-
     /// Runs the tortures. One that is `FAILED` counts, since slow nodes miss its deadlines and have
     /// still executed what they marked.
     fn tortures(&self, minutes: f64) -> Result<(), String> {
@@ -96,7 +96,7 @@ impl Runs<'_> {
             let verdict = said.lines().find(is_verdict);
             println!("    {}", verdict.ok_or_else(|| format!("`{arguments}` says:\n{said}"))?);
         }
-        let marked = self.marked(Side::Nodes)?;
+        let marked = Side::Nodes.marked(self.folder)?;
         let has_run = |file: &str| {
             self.functions.iter().any(|it| it.file == file && marked.contains(&mark(it)))
         };
@@ -138,7 +138,7 @@ impl Runs<'_> {
                 // A failed torture keeps its stores, which the next run then deletes.
                 command.env("TMPDIR", self.folder.join("tmp"));
             }
-            let mut child = command.env(FOLDER, self.marks(side)).spawn()?;
+            let mut child = command.env(FOLDER, side.marks(self.folder)).spawn()?;
             let status = loop {
                 match child.try_wait()? {
                     None if start.elapsed() < limit => {
