@@ -85,11 +85,14 @@ pub fn command(arguments: &[String]) -> Result<(), String> {
     let reasons = report::read(root, REASONS)?;
     let source = folder.join("source");
     let functions = instrument::copy(root, &source)?;
-    let build = ["build", "--profile", &options.profile, "--workspace", "--bin", "chainring"];
-    for side in Side::ALL.into_iter().filter(|side| !options.kept.contains(side)) {
+    let sides = Vec::from_iter(Side::ALL.into_iter().filter(|side| !options.kept.contains(side)));
+    if !sides.is_empty() {
+        let build = ["build", "--profile", &options.profile, "--workspace", "--bin", "chainring"];
         let program = copy::executable(&source, &folder, &build)?;
         let runs = Runs { program: &program, folder: &folder, functions: &functions };
-        runs.run(side, options.minutes, options.limit)?;
+        for side in sides {
+            runs.run(side, options.minutes, options.limit)?;
+        }
     }
     let [nodes, models, walks] = Side::ALL.map(|side| side.marked(&folder));
     let marked = compare::Marked { nodes: nodes?, models: models?, walks: walks? };
