@@ -101,6 +101,21 @@ fn views_that_keep_changing_are_found() {
 
 #[test]
 #[ignore = "needs the simulator and CHAINRING: run `.ci/sim`"]
+fn unmet_expectations_are_found() {
+    let steps = "1s expect members a,b,c for 3s\n1s expect same-view for 3s\n\
+        1s expect no-command for 3s\n2s a$ leave id(c)\n4s kill b for 2s\n\
+        4.5s expect serves b for 1s";
+    let findings = [
+        "settles: the members are not",
+        "settles: the view changes",
+        "settles: a node does not serve",
+        "commands: a command is still",
+    ];
+    assert_finds("expect", steps, "", &findings);
+}
+
+#[test]
+#[ignore = "needs the simulator and CHAINRING: run `.ci/sim`"]
 fn writes_that_a_power_cut_loses_are_found() {
     let script = "for host in a b c; do \
         [ $1 != backup ] || echo syncs $host lie >$CHAINRING_SIM_CONTROL; done";

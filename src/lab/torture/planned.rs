@@ -2,12 +2,14 @@
 //! then repairs the cluster as the manual says, and judges the run. `sim/plans.md` describes it.
 
 mod commands;
+mod expect;
 mod faults;
 mod files;
 mod functions;
 mod hosts;
 mod judges;
 mod ledger;
+mod loads;
 mod monitor;
 mod plain;
 mod plan;
@@ -99,6 +101,7 @@ fn perform<'scope>(
         done.map_err(|why| format!("{}, {why}", file.display()))?;
     }
     site.sleep_until(end);
+    site.record().is_repairing = true;
     repair::repair(site)?;
     shared.stop.store(true, Relaxed);
     clients.join().map_err(|_| "a client has panicked")??;
@@ -115,6 +118,10 @@ fn take(site: &Site<'_>, step: &Step, began: Duration, end: Duration) -> Result<
         Action::Fault(fault, lasts) => faults::inject(site, fault, &step.text, *lasts, end),
         Action::Maintenance(task) => faults::perform(site, task, &step.text),
         Action::Command(command) => commands::operate(site, command).map(drop),
+        Action::Expect(expectation, lasts) => {
+            expect::check(site, expectation, *lasts);
+            Ok(())
+        }
     };
     done.map_err(|why| format!("line {}: {why}", step.line))
 }
@@ -132,6 +139,12 @@ fn run_clients(site: &Site<'_>, shared: &Shared) -> Result<(), String> {
         }
         if plan.protocol == Protocol::Chain {
             scope.spawn(|| plain::run(site, Session::new(shared, 200)));
+        }
+        if let Some(values) = plan.values {
+            scope.spawn(move || loads::replace_values(site, Session::new(shared, 400), values));
+        }
+        for host in plan.hosts.iter().filter(|_| plan.has_hot_key) {
+            scope.spawn(|| loads::write_hot_key(site, shared, *host));
         }
         if plan.loads_functions {
             scope.spawn(|| functions::run(site, [300, 301].map(|it| Session::new(shared, it))));

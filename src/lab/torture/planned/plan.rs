@@ -2,6 +2,7 @@
 
 use super::hosts::Host;
 use crate::lab::torture::workloads::Workload;
+use bytesize::ByteSize;
 use chainring::config::Protocol;
 use clap::ValueEnum;
 use std::time::Duration;
@@ -14,6 +15,9 @@ const STEPS: usize = 200;
 
 /// The latest time, and the longest duration.
 const LONGEST: Duration = Duration::from_secs(3600);
+
+/// The largest value of a line `values`.
+const LARGEST: ByteSize = ByteSize::mib(8);
 
 /// The length of QUIC's first packets. A link's MTU also counts the headers of UDP and IPv4.
 const QUIC_PACKET: i64 = 1200;
@@ -61,6 +65,10 @@ pub struct Plan {
     pub restores: bool,
     /// Whether two clients load libraries of functions.
     pub loads_functions: bool,
+    /// Whether a client of each node keeps writing one key.
+    pub has_hot_key: bool,
+    /// The number of further keys that a client keeps replacing, and the length of their values.
+    pub values: Option<(usize, usize)>,
     /// The number of the ledger's keys.
     pub keys: usize,
     pub workloads: Vec<Workload>,
@@ -93,6 +101,20 @@ pub enum Action {
     Fault(Fault, Option<Duration>),
     Maintenance(Maintenance),
     Command(Command),
+    /// What must hold, and for how long.
+    Expect(Expectation, Duration),
+}
+
+#[derive(Debug)]
+pub enum Expectation {
+    /// The first chain has the nodes of these hosts as its members.
+    Members(Vec<Host>),
+    /// The first chain keeps its view.
+    SameView,
+    /// The node of this host serves at least once.
+    Serves(Host),
+    /// No operator's command is running.
+    NoCommand,
 }
 
 #[derive(Debug)]
@@ -171,6 +193,8 @@ impl Plan {
             is_earlier: false,
             restores: false,
             loads_functions: false,
+            has_hot_key: false,
+            values: None,
             keys: 200,
             workloads: Vec::new(),
             clients: 0,
@@ -197,7 +221,7 @@ impl Plan {
     /// Returns the time from the start of the plan to its end.
     pub fn length(&self) -> Duration {
         let end = |step: &Step| match step.action {
-            Action::Fault(_, Some(lasts)) => step.at + lasts,
+            Action::Fault(_, Some(lasts)) | Action::Expect(_, lasts) => step.at + lasts,
             _ => step.at,
         };
         self.steps.iter().map(end).max().unwrap_or_default() + TAIL
@@ -223,6 +247,10 @@ impl Plan {
             ["pace", time] => self.pace = duration(time)?,
             ["earlier"] => self.is_earlier = true,
             ["functions"] => self.loads_functions = true,
+            ["hot-key"] => self.has_hot_key = true,
+            ["values", count, length] => {
+                self.values = Some((within(count, 1, 100_000)?, size(length)?));
+            }
             ["restore"] => self.restores = true,
             ["keys", count] => self.keys = within(count, 16, 100_000)?,
             ["clients", count, names] => {
@@ -248,6 +276,16 @@ fn action(words: &[&str]) -> Result<Action, String> {
     let task = match *words {
         [prompt, ref rest @ ..] if prompt.ends_with('$') => {
             return command(prompt.trim_end_matches('$'), rest).map(Action::Command);
+        }
+        ["expect", ref what @ .., "for", time] => {
+            let expectation = match *what {
+                ["members", which] => Expectation::Members(hosts(which)?),
+                ["serves", host] => Expectation::Serves(host.parse()?),
+                ["same-view"] => Expectation::SameView,
+                ["no-command"] => Expectation::NoCommand,
+                _ => return Err(unknown(words)),
+            };
+            return Ok(Action::Expect(expectation, duration(time)?));
         }
         ["erase", host] => Maintenance::Erase(host.parse()?),
         ["upgrade", host] => Maintenance::Upgrade(host.parse()?),
@@ -341,6 +379,12 @@ fn duration(word: &str) -> Result<Duration, String> {
     time.ok_or(format!("`{word}` is no duration of up to an hour, such as `1.5s` or `20ms`"))
 }
 
+fn size(word: &str) -> Result<usize, String> {
+    let size = word.parse().ok().filter(|size: &ByteSize| *size <= LARGEST);
+    let size = size.ok_or(format!("`{word}` is no size of up to {LARGEST}, such as `64KiB`"))?;
+    Ok(size.as_u64() as usize)
+}
+
 fn within(word: &str, least: usize, most: usize) -> Result<usize, String> {
     let number = word.parse().ok().filter(|it| (least..=most).contains(it));
     number.ok_or(format!("`{word}` is no number from {least} to {most}"))
@@ -409,6 +453,8 @@ mod tests {
             ("1s explode a", "`explode a` is not understood"),
             ("kill a", "`kill a` is not understood"),
             ("1s cut a a", "a link needs two hosts"),
+            ("values 2 9MiB", "`9MiB` is no size"),
+            ("1s expect rain for 1s", "`expect rain for 1s` is not understood"),
             ("clients 2 moves", "remove `moves`"),
         ] {
             let error = parse(line).unwrap_err();

@@ -174,6 +174,8 @@ pub struct Record {
     pub nodes: BTreeMap<u32, Node>,
     pub faults: Vec<Fault>,
     pub commands: Vec<Command>,
+    /// The times at which the plan expects no command to run.
+    pub without_commands: Vec<Span>,
     /// The views of each chain, with the times at which they were first seen. Epochs rise.
     pub views: BTreeMap<u32, Vec<(Duration, View)>>,
     /// Each node's latest report.
@@ -184,6 +186,8 @@ pub struct Record {
     pub healthy: Vec<Span>,
     /// Whether a client has understood the reply to a read.
     pub has_valid_reply: bool,
+    /// Whether the plan has ended, and the operator has taken over.
+    pub is_repairing: bool,
     /// Whether the cluster was healthy at the end.
     pub has_healed: bool,
     /// How many checks each judge has passed, and what the others found.

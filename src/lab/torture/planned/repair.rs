@@ -8,7 +8,7 @@ use super::hosts::Host;
 use super::judges::{self, CALM, STEADY};
 use super::monitor::{self, LOOK};
 use super::plan::{self, Action, Maintenance};
-use super::record::{Command, Judge, Node, Span};
+use super::record::{Command, Judge, Node, Record, Span};
 use super::site::Site;
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
@@ -204,10 +204,18 @@ fn fill_vacancies(site: &Site<'_>, host: Host) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that the members of a healthy cluster know its newest views, and the same chains.
+/// Checks that the members of a healthy cluster come to know its newest views, and the same chains.
+/// The monitor asks them at different times, and a view may follow `HEALTHY`.
 fn check_agreement(site: &Site<'_>) {
-    thread::sleep(4 * LOOK);
-    let mut record = site.record();
+    let look = || {
+        thread::sleep(4 * LOOK);
+        disagreement(&site.record())
+    };
+    let finding = look().and_then(|_| look());
+    site.record().check(Judge::Settles, finding);
+}
+
+fn disagreement(record: &Record) -> Option<String> {
     let chains = BTreeSet::from_iter(record.listed().map(|(_, node)| node.chain)).len();
     let differs = |(id, node): (u32, &Node)| {
         let newest = record.view(node.chain).filter(|it| it.members.contains(&id))?;
@@ -222,8 +230,7 @@ fn check_agreement(site: &Site<'_>) {
         (own != newest)
             .then(|| format!("a node has an old view: node {id} has {own}, not {newest}"))
     };
-    let finding = record.listed().find_map(differs);
-    record.check(Judge::Settles, finding);
+    record.listed().find_map(differs)
 }
 
 /// Runs `status` in a calm time, unless the run has had a verdict that can be judged.
