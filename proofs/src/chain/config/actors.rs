@@ -7,7 +7,7 @@ use crate::machine;
 use chainring_model::Without;
 use chainring_model::chain::{Gateway, Nested, Script, Timeouts, retained_bytes};
 use chainring_model::coordinator::{self, Coordinator};
-use chainring_model::internal::{READS_AHEAD, shaped};
+use chainring_model::internal::{PARTIAL_FAILURES, shaped};
 use chainring_model::shipped::{ChainActors, Feature};
 use chainring_model::store::Store;
 use stateright::actor::{Id, model_timeout};
@@ -36,6 +36,7 @@ impl Config {
             (Feature::LeaseWhenAlone, !self.anew && !is_like_a_node),
             (Feature::Probes, !is_like_a_node || self.joiners > 0),
             (Feature::ReadAhead, !self.is_upgraded),
+            (Feature::PartialFailures, true),
             (Feature::RejoinDelay, true),
             (Feature::Backoff, true),
         ];
@@ -62,7 +63,7 @@ impl Config {
         let actors = ChainActors::new(timeouts, copies, retained, mechanisms);
         let actors =
             if self.has_only_operations() { actors } else { actors.executing(machine::INTACT) };
-        let actors = shaped(actors, if self.is_upgraded { 1 } else { READS_AHEAD });
+        let actors = shaped(actors, if self.is_upgraded { 1 } else { PARTIAL_FAILURES });
         let off = Feature::OF_CHAIN.iter().copied();
         let off = off.filter(|feature| self.switches_off(*feature) && Some(*feature) != spared);
         off.fold(actors, ChainActors::without)
