@@ -14,7 +14,8 @@ use stateright::actor::{Id, model_timeout};
 use std::time::Duration;
 
 impl Config {
-    /// Enables every production feature, and sets the numbers of coordinators and view changes.
+    /// Enables every production feature that a search can afford, and sets the numbers of
+    /// coordinators and view changes.
     pub(crate) fn shipped(self, coordinators: usize, views: u64) -> Self {
         let config = self.like_a_node().views(coordinators, views);
         Config { complaints: true, deadlines: true, features: Features::All, ..config }
@@ -29,6 +30,10 @@ impl Config {
     /// Returns whether this configuration disables a feature. `min-copies` and log retention are
     /// set by their own fields instead.
     fn switches_off(&self, feature: Feature) -> bool {
+        // Pings multiply the states beyond any search. The `partial-*` models have them instead.
+        if feature == Feature::PartialFailures {
+            return !self.is_unbounded;
+        }
         let is_like_a_node = self.features >= Features::LikeANode;
         let off = [
             (Feature::Deadlines, !self.deadlines),
@@ -36,7 +41,6 @@ impl Config {
             (Feature::LeaseWhenAlone, !self.anew && !is_like_a_node),
             (Feature::Probes, !is_like_a_node || self.joiners > 0),
             (Feature::ReadAhead, !self.is_upgraded),
-            (Feature::PartialFailures, true),
             (Feature::RejoinDelay, true),
             (Feature::Backoff, true),
         ];
