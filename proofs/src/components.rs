@@ -18,7 +18,6 @@ mod listing;
 mod memory;
 mod moves;
 mod pages;
-mod partial;
 mod race;
 mod reader;
 mod resume;
@@ -48,7 +47,6 @@ pub fn all() -> Vec<System> {
     all.extend(fatal::systems());
     all.extend([race::system(), resume::system(), snapshot::system()]);
     all.extend(pages::systems());
-    all.extend(partial::systems());
     all.extend(import::systems());
     all.extend(reader::systems());
     all.extend(roster::systems());

@@ -27,21 +27,13 @@ pub fn with_store<S, T, E>(
             unheard: it.unheard,
             lease: it.lease,
             level: it.level,
-            disk: it.disk,
-            pace: it.pace,
         }),
-        ActorState::Gateway(gateway::State { store, incarnation, view, lanes, reach }) => {
-            ActorState::Gateway(gateway::State {
-                store: convert(store)?,
-                incarnation,
-                view,
-                lanes,
-                reach,
-            })
+        ActorState::Gateway(gateway::State { store, incarnation, view, lanes }) => {
+            ActorState::Gateway(gateway::State { store: convert(store)?, incarnation, view, lanes })
         }
-        ActorState::Coordinator(it, links) => {
+        ActorState::Coordinator(it) => {
             let rest = of_coordinator(&it, ());
-            ActorState::Coordinator(of_coordinator(&rest, Nested(convert(it.store.0)?)), links)
+            ActorState::Coordinator(of_coordinator(&rest, Nested(convert(it.store.0)?)))
         }
     })
 }
