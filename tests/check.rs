@@ -203,7 +203,7 @@ fn both_engines_count_the_same_states() {
 #[test]
 fn the_list_says_what_a_model_switches_off() {
     let listed = |name| said(&["check", "--list", name], 0).replace("\n    ", " ");
-    assert!(listed("chain-shipped").contains("[nothing off]\n"));
+    assert!(listed("chain-shipped").contains("[off: partial failures]\n"));
     assert!(listed("ring-shipped-join").contains("[nothing off]\n"));
     assert!(listed("ring-shipped").contains("[off: groups, late refusals]\n"));
     let off = "[off: coordinators, deadlines, rejoin delay, purges, repairs, rewrites, groups, late refusals, awaited promises]\n";
@@ -244,7 +244,9 @@ fn flags_describe_a_system_that_sends_batches() {
         assert!(again.contains(&format!("exhaustively: {} unique", first["unique_states"])));
         let off = with(&["--list"])["switched_off"].to_string();
         assert!(!off.contains("batches") && !off.contains("coordinators"), "{off}");
-        assert_eq!(with(&["--list", "--all-features"])["switched_off"].to_string(), "[]");
+        let off = with(&["--list", "--all-features"])["switched_off"].to_string();
+        let is_chain = first["name"].as_str().is_some_and(|name| name.starts_with("chain"));
+        assert_eq!(off, if is_chain { r#"["partial failures"]"# } else { "[]" });
     }
     let text = said(&["check", "chain", "--replicas=2", "--mutant", "no deduplication"], 0);
     assert!(text.contains(" explore chain,replicas=2 --mutant "), "{text}");

@@ -28,8 +28,10 @@ impl Level {
     pub const TWO: Level = Level(2);
     /// The level of release 0.1.10.
     pub const THREE: Level = Level(3);
+    /// The level of release 0.1.11.
+    pub const FOUR: Level = Level(4);
     /// The highest level that this release supports.
-    pub const NEWEST: Level = Level::THREE;
+    pub const NEWEST: Level = Level::FOUR;
 
     /// Returns the level with this number, or `None` if this release does not support it.
     #[inline]
@@ -113,4 +115,6 @@ features! {
     moves_keys: THREE,
     /// Whether a chain's members tell other nodes of the writes that blocked clients wait for.
     wakes_other_chains: THREE,
+    /// Whether a chain works around cut links, lossy links and slow disks.
+    handles_partial_failures: FOUR,
 }

@@ -6,6 +6,7 @@
 //! Each step is an item of an ordinary run, and all state is in rows. So a move goes on after any
 //! crash or change of view. The specification is `proofs/spec/src/moves.rs`.
 
+mod later;
 pub(crate) mod notes;
 mod page;
 mod source;

@@ -42,7 +42,11 @@
 //! | [`Committed`](Message::Committed) | member → head | how far it has committed, and in which term | |
 //! | [`DataDiverged`](Message::DataDiverged) | auditor → its replica | its data differs from that of a majority | |
 //! | [`Join`](Message::Join), [`Leave`](Message::Leave), [`Rebootstrap`](Message::Rebootstrap) | operator → replica | be in the chain; leave it; start it again from this data | |
-//! | [`Level`](Message::Level) | node → its replica | the feature level in use | |
+//! | [`Level`](Message::Level) | node → its actors | the feature level in use | |
+//! | [`Ping`](Message::Ping) / [`Pong`](Message::Pong) | gateway, coordinator ↔ replica | whether a link is cut | SWIM, DSN '02 §3.1 |
+//! | [`Relay`](Message::Relay) | gateway → member; member → predecessor | a write that cannot go straight to the head | |
+//! | [`DiskProbe`](Message::DiskProbe) | removed replica → itself | how long a sync takes | |
+//! | [`JoinIfNeeded`](Message::JoinIfNeeded) | removed replica → coordinator | it asks to join only a chain that lacks copies | |
 //! | [`Scan`](Message::Scan) / [`Scanned`](Message::Scanned) | client ↔ replica | a consistent page of keys | ATC '09 §2.3, for a range of keys |
 //! | [`ScanFor`](Message::ScanFor) | replica → tail | forwards a scan whose range has a dirty key | |
 //! | [`Fetch`](Message::Fetch) / [`Rows`](Message::Rows) | learner ↔ tail | the tail's rows, page by page | OSDI '04 §3.3, "extending a chain" |
@@ -86,6 +90,7 @@ mod bounds;
 pub mod encoding;
 pub mod gateway;
 mod lease;
+mod links;
 mod message;
 pub mod msg;
 mod obsolete;
@@ -107,6 +112,7 @@ pub use crate::nested::Nested;
 pub use actor::{Actor, ActorState};
 pub use gateway::Gateway;
 pub use lease::{Heartbeat, Lease};
+pub use links::Links;
 pub use message::Message;
 pub use msg::{Entry, Reads};
 pub use replica::{Cursor, Replica, RetainedLog, SCAN_KEYS, Transfer, retained_bytes};

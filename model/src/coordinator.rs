@@ -112,7 +112,8 @@
 //! proposer keeps asking. So if the link between two nodes stays down, one of the two is removed.
 //! The other coordinators still hear from it, so it would be readmitted and removed again
 //! endlessly. Therefore a removed member stays out until *every live coordinator* hears from it. As
-//! a result every member can reach every coordinator. Other links are not judged.
+//! a result every member can reach every coordinator, unless that coordinator's own node is badly
+//! connected (see `chain/links.rs`). Other links are not judged.
 //!
 //! - **A removed member is *missed*** until it sends a report. A coordinator that gets none within
 //!   the suspicion timeout tells the others [repeatedly](Msg::Unheard). Each notice counts once,
@@ -205,7 +206,9 @@ pub struct Coordinator<V, S, M = Intact> {
     timeouts: Timeouts,
     copies: usize,
     usual: usize,
-    beside: Option<Id>,
+    pub(crate) beside: Option<Id>,
+    /// The feature level with which a chain's coordinator starts.
+    pub(crate) level: u32,
     is_reconfigurable: bool,
     zones: Zones,
     mechanisms: M,
@@ -313,6 +316,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             copies: 1,
             usual: 1,
             beside: None,
+            level: 1,
             is_reconfigurable: false,
             zones: Zones::new(),
             mechanisms,

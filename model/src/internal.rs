@@ -2,7 +2,7 @@
 
 pub use crate::busy::policy::BusyPolicy;
 pub use crate::chain::stores::with_store;
-pub use crate::chain::wire::READS_AHEAD;
+pub use crate::chain::wire::{PARTIAL_FAILURES, READS_AHEAD};
 pub use crate::clocks::actor::ClockActor;
 pub use crate::compat::chain::meaning;
 pub use crate::ring::limits::Limits;

@@ -4,6 +4,7 @@
 //! [`Feature`] out by accident. A model may shrink sizes and times. To switch a feature off it has
 //! to call `without`, and `switched_off` then names the feature.
 
+use crate::chain::wire::PARTIAL_FAILURES;
 use crate::chain::{self, Replica};
 use crate::coordinator::{self, Coordinator};
 use crate::machine::Machine;
@@ -51,6 +52,10 @@ pub enum Feature {
     /// Chain: a tail sends pages before its learner asks, and the learner refuses stale ones. The
     /// feature needs a node's traffic shaping, so it has no effect in other programs.
     ReadAhead,
+    /// Chain: actors work around cut links, lossy links and slow disks, and a tail slows writes
+    /// down for its learner. It needs feature level 4, so it has no effect in other programs than a
+    /// node.
+    PartialFailures,
 }
 
 impl Feature {
@@ -65,6 +70,7 @@ impl Feature {
         Feature::Complaints,
         Feature::Backoff,
         Feature::ReadAhead,
+        Feature::PartialFailures,
     ];
 
     /// The features of a ring.
@@ -92,6 +98,7 @@ impl Feature {
             Feature::Complaints => "complaints",
             Feature::Backoff => "backoff",
             Feature::ReadAhead => "read-ahead",
+            Feature::PartialFailures => "partial failures",
             Feature::Riders => "one-round writes",
             Feature::Sweeps => "purges",
             Feature::Repairs => "repairs",
@@ -112,6 +119,7 @@ pub struct ChainActors<M> {
     lease_when_alone: bool,
     probes: bool,
     reads_ahead: bool,
+    partial_failures: bool,
     /// The feature level at the start, if the replica runs behind a node's shaper.
     pub(crate) level: Option<u32>,
     machine: Option<&'static dyn Machine>,
@@ -134,6 +142,7 @@ impl<M: Mechanisms> ChainActors<M> {
             lease_when_alone: true,
             probes: true,
             reads_ahead: true,
+            partial_failures: true,
             level: None,
             machine: None,
             mechanisms,
@@ -155,6 +164,7 @@ impl<M: Mechanisms> ChainActors<M> {
             Feature::LeaseWhenAlone => self.lease_when_alone = false,
             Feature::Probes => self.probes = false,
             Feature::ReadAhead => self.reads_ahead = false,
+            Feature::PartialFailures => self.partial_failures = false,
             Feature::Complaints => self.timeouts.unheard = None,
             Feature::Backoff => {
                 (self.timeouts.resend_doublings, self.timeouts.views.doublings) = (0, 0);
@@ -181,6 +191,7 @@ impl<M: Mechanisms> ChainActors<M> {
             Feature::LeaseWhenAlone => !self.lease_when_alone,
             Feature::Probes => !self.probes,
             Feature::ReadAhead => !self.reads_ahead,
+            Feature::PartialFailures => !self.partial_failures,
             Feature::Complaints => unheard.is_none(),
             Feature::Backoff => *resend_doublings == 0 || views.doublings == 0,
             Feature::Riders
@@ -194,12 +205,18 @@ impl<M: Mechanisms> ChainActors<M> {
         Feature::OF_CHAIN.iter().copied().filter(is_off).collect()
     }
 
+    /// Returns the feature level with which the actors start.
+    fn first_level(&self) -> u32 {
+        let level = self.level.unwrap_or(1);
+        if self.partial_failures { level } else { level.min(PARTIAL_FAILURES - 1) }
+    }
+
     /// Builds a replica.
     pub fn replica<S: Store<chain::Key, chain::Row>>(&self) -> Replica<S, M> {
         let replica = Replica::with(self.timeouts.clone(), self.mechanisms.clone());
         let replica = replica.copies(self.copies).retaining(self.retain_bytes);
         let replica = replica.reading_ahead(self.reads_ahead && self.level.is_some());
-        let replica = replica.at_level(self.level.unwrap_or(1));
+        let replica = replica.at_level(self.first_level());
         let replica = if self.lease_when_alone { replica.alone_with_lease() } else { replica };
         let replica = self.machine.into_iter().fold(replica, Replica::executing);
         if self.probes { replica.probing() } else { replica }
@@ -213,7 +230,9 @@ impl<M: Mechanisms> ChainActors<M> {
         view: chain::View,
     ) -> chain::Gateway<S, M> {
         let (timeouts, mechanisms) = (self.timeouts.clone(), self.mechanisms.clone());
-        chain::Gateway::with(client, nearest, view, timeouts, mechanisms).copies(self.copies)
+        let mut gateway = chain::Gateway::with(client, nearest, view, timeouts, mechanisms);
+        gateway.level = self.first_level();
+        gateway.copies(self.copies)
     }
 
     /// Builds a coordinator for the node of `replica`. It announces views to `gateways`, and
@@ -225,7 +244,8 @@ impl<M: Mechanisms> ChainActors<M> {
         usual: usize,
     ) -> Coordinator<chain::View, Nested<S>, M> {
         let timeouts = self.timeouts.views.clone();
-        let coordinator = Coordinator::with(gateways, timeouts, self.mechanisms.clone());
+        let mut coordinator = Coordinator::with(gateways, timeouts, self.mechanisms.clone());
+        coordinator.level = self.first_level();
         replica.into_iter().fold(coordinator.copies(self.copies).usual(usual), Coordinator::beside)
     }
 }
@@ -289,7 +309,8 @@ impl<M: Mechanisms> RingActors<M> {
             | Feature::Probes
             | Feature::Complaints
             | Feature::Backoff
-            | Feature::ReadAhead => {}
+            | Feature::ReadAhead
+            | Feature::PartialFailures => {}
         }
         self
     }
@@ -312,7 +333,8 @@ impl<M: Mechanisms> RingActors<M> {
             | Feature::Probes
             | Feature::Complaints
             | Feature::Backoff
-            | Feature::ReadAhead => false,
+            | Feature::ReadAhead
+            | Feature::PartialFailures => false,
         };
         Feature::OF_RING.iter().copied().filter(is_off).collect()
     }
@@ -366,7 +388,7 @@ mod tests {
         type Disk = MapStore<chain::Key, chain::Row>;
         let all = crate::internal::shaped(
             ChainActors::new(chain::Timeouts::default(), 2, 1000, Intact),
-            1,
+            PARTIAL_FAILURES,
         );
         assert_eq!(all.switched_off(), []);
         for feature in Feature::OF_CHAIN {

@@ -18,6 +18,7 @@ mod listing;
 mod memory;
 mod moves;
 mod pages;
+mod partial;
 mod race;
 mod reader;
 mod resume;
@@ -47,6 +48,7 @@ pub fn all() -> Vec<System> {
     all.extend(fatal::systems());
     all.extend([race::system(), resume::system(), snapshot::system()]);
     all.extend(pages::systems());
+    all.extend(partial::systems());
     all.extend(import::systems());
     all.extend(reader::systems());
     all.extend(roster::systems());

@@ -4,6 +4,7 @@
 //! chains share. The rows that follow belong to it. A row may have changed since its note was
 //! written, but then a later note names it again.
 
+use super::later::{LaterNotes, MAIN, WHOLE};
 use super::notes::{Item, Note};
 use super::walk::Chain;
 use crate::buffer::{Cursor, prefix_end};
@@ -101,8 +102,10 @@ pub(super) fn read(
     {
         return Ok(None);
     }
+    let later = LaterNotes::read(context, from.note + 1..progress.end.next)?;
     let end_work = context.buffer.work + context.move_limits.page_work;
-    let mut page = Builder { records: Vec::new(), end_work, has: BTreeSet::new(), subject: None };
+    let mut page =
+        Builder { records: Vec::new(), end_work, has: BTreeSet::new(), subject: None, later };
     let mut to = Position { seen: progress.end, ..from.clone() };
     while to.note < progress.end.next && !page.is_full(context) {
         let note = Note::load(context, to.note)?;
@@ -130,6 +133,7 @@ struct Builder {
     has: BTreeSet<(u8, Vec<u8>, Vec<u8>)>,
     /// The key of the last subject.
     subject: Option<(u8, Vec<u8>)>,
+    later: LaterNotes,
 }
 
 impl Builder {
@@ -154,6 +158,11 @@ impl Builder {
                     Record::Shared { is_new: at.row.is_none() }.encode(&mut self.records);
                     at.row = self.add_all(context, &SHARED_TAGS, &[], at.row.take())?;
                 }
+                (Item::Key { db, key, is_whole: true }, _)
+                    if self.later.repeat(at.note, (db, key), WHOLE) =>
+                {
+                    at.row = None;
+                }
                 (Item::Key { db, key, is_whole: true }, _) => {
                     let value = self.add_key(context, (db, key), at.row.is_none())?;
                     at.row = match value.and_then(|value| value.object()) {
@@ -163,11 +172,13 @@ impl Builder {
                         None => None,
                     };
                 }
+                (Item::Key { db, key, .. }, _) if self.later.repeat(at.note, (db, key), MAIN) => {}
                 (Item::Key { db, key, .. }, _) => {
                     if !self.has.contains(&(db, key.into(), Vec::new())) {
                         self.add_key(context, (db, key), false)?;
                     }
                 }
+                (Item::Row(name), Some(owner)) if self.later.repeat(at.note, owner, name) => {}
                 (Item::Row(name), Some(owner)) => self.add_row(context, owner, name)?,
                 (Item::Row(_), None) => return Err(Error::CORRUPT),
             }

@@ -13,6 +13,13 @@ use crate::rows::{Row, Table};
 /// The most examples of split commands that are kept.
 const EXAMPLES: usize = 8;
 
+/// The time after which a move no longer waits for its rest to fit one page, in ms. Clients may
+/// keep replacing more than that.
+const PATIENCE_MS: u64 = 10_000;
+
+/// The most pages that may then follow the seal. Each takes a round trip, while clients wait.
+const LATE_PAGES: usize = 32;
+
 /// Begins a move. A number is used once, because pages of an old move may still be under way.
 pub(super) fn begin(
     context: &mut Context,
@@ -81,8 +88,28 @@ pub(super) fn advance(
     Ok(())
 }
 
-/// Gives the keys up. This decides the move, and no timeout undoes it. Waiting until the rest fits
-/// one page only shortens the time in which the keys have no owner.
+/// Says whether few enough pages follow a position for the move to be sealed.
+fn is_rest_small(
+    context: &mut Context,
+    chain: &Chain,
+    plan: &Plan,
+    from: &Position,
+) -> Result<bool> {
+    let age = context.clock().zip(chain.progress.began).map(|(now, began)| now.abs_diff(began));
+    let is_late =
+        age > Some(PATIENCE_MS + u64::from(plan.watch_ms)) && chain.progress.walk.is_done();
+    let mut from = from.clone();
+    for _ in 0..if is_late { LATE_PAGES } else { 1 } {
+        match page::read(context, chain, plan.number(), &from)? {
+            Some(page) if !page.is_last => from = page.to,
+            last => return Ok(last.is_some()),
+        }
+    }
+    Ok(false)
+}
+
+/// Gives the keys up. This decides the move, and no timeout undoes it. Waiting until the rest is
+/// small only shortens the time in which the keys have no owner.
 pub(super) fn seal(
     context: &mut Context,
     chain: &mut Chain,
@@ -90,7 +117,7 @@ pub(super) fn seal(
     applied: &Position,
 ) -> Result<()> {
     let Some(plan) = sending(chain, number).filter(Plan::copies) else { return Ok(()) };
-    let is_ready = page::read(context, chain, number, applied)?.is_some_and(|rest| rest.is_last);
+    let is_ready = is_rest_small(context, chain, &plan, applied)?;
     let Chain { ownership, progress } = chain;
     trim(context, progress, applied.note)?;
     if is_ready && progress.splits == 0 && has_watched(context, &plan, progress) {

@@ -269,17 +269,58 @@ fn a_change_behind_the_walk_arrives_and_so_do_the_functions() {
 
 #[test]
 fn a_large_key_that_arrives_before_the_seal_is_copied_while_its_source_serves() {
-    let mut cluster = filled();
-    cluster.order(prefix("a"), 0, Mode::Move);
-    while !matches!(cluster.next[1], Some((_, Step::Seal(..)))) {
-        assert!(cluster.step(0) | cluster.step(1));
-    }
+    let mut cluster = before_the_seal();
     cluster.run(0, "RENAME a-long a-renamed");
     cluster.step(1);
     assert!(matches!(cluster.statuses()[0].ownership.role, Role::Sending(_)));
     cluster.settle();
     assert_eq!(cluster.outcome(0), Some(Outcome::Moved));
     assert_eq!(cluster.run(0, "LLEN a-renamed").unwrap(), "2000");
+}
+
+/// Returns a cluster whose move has copied each key once, and is about to ask for the seal.
+fn before_the_seal() -> Cluster {
+    let mut cluster = filled();
+    cluster.order(prefix("a"), 0, Mode::Move);
+    while !matches!(cluster.next[1], Some((_, Step::Seal(..)))) {
+        assert!(cluster.step(0) | cluster.step(1));
+    }
+    cluster
+}
+
+#[test]
+fn a_large_key_that_is_replaced_again_and_again_is_copied_once() {
+    let pages = |copies: usize| {
+        let mut cluster = before_the_seal();
+        for copy in 0..copies {
+            cluster.run(0, &format!("LSET a-long 0 {copy}"));
+            cluster.run(0, "COPY a-long a-copy REPLACE");
+            (0..100).for_each(|key| _ = cluster.run(0, &format!("SET a{key} {copy:03000}")));
+            cluster.run(0, &format!("SET a-text {}", (copy % 10).to_string().repeat(600_000)));
+        }
+        cluster.sent.clear();
+        cluster.settle();
+        assert_eq!(cluster.run(0, "LLEN a-copy").unwrap(), "2000");
+        assert_eq!(cluster.run(0, "LINDEX a-copy 0").unwrap(), format!("\"{}\"", copies - 1));
+        let last = format!("\"{}\"", (copies - 1) % 10);
+        assert_eq!(cluster.run(0, "GETRANGE a-text 300000 300000").unwrap(), last);
+        cluster.sent.iter().filter(|(_, step)| matches!(step, Step::Apply(_))).count()
+    };
+    assert!(pages(9) <= pages(1) + 2);
+}
+
+#[test]
+fn after_ten_seconds_a_move_is_sealed_with_a_larger_rest() {
+    for (waits, copies, is_sealed) in [(9_000, 1, false), (11_000, 1, true), (11_000, 70, false)] {
+        let mut cluster = before_the_seal();
+        (0..copies).for_each(|copy| _ = cluster.run(0, &format!("COPY a-long a-copy-{copy}")));
+        cluster.chains[0].now = cluster.chains[0].now.map(|now| now + waits);
+        cluster.step(1);
+        assert_eq!(matches!(cluster.statuses()[0].ownership.role, Role::Sealed(..)), is_sealed);
+        cluster.settle();
+        assert_eq!(cluster.outcome(0), Some(Outcome::Moved));
+        assert_eq!(cluster.run(0, "LLEN a-copy-0").unwrap(), "2000");
+    }
 }
 
 #[test]

@@ -50,7 +50,7 @@ impl BusyPolicy {
         set: Range<Duration>,
     ) -> Option<Duration> {
         let latest = match (state, timer) {
-            (ActorState::Coordinator(state), Timer::Views(timer)) => match timer {
+            (ActorState::Coordinator(state, _), Timer::Views(timer)) => match timer {
                 coordinator::Timer::Suspect(member) if self.rules.keeps(Rule::BusyNotSuspected) => {
                     heard.latest(member).filter(|_| state.decided.members().contains(&member))
                 }

@@ -1,6 +1,7 @@
 //! An enum over all actors of a chain, because the model checker and the runtime need a single
 //! actor type.
 
+use super::links::{Links, Output, Parts};
 use super::{
     Gateway, Key, Message, Replica, Report, Row, Script, ScriptState, Timer, View, gateway, replica,
 };
@@ -43,8 +44,8 @@ pub enum ActorState<S> {
     Replica(replica::State<S>),
     /// A gateway's state.
     Gateway(gateway::State<S>),
-    /// A coordinator's state.
-    Coordinator(CoordinatorState<View, Report, Nested<S>>),
+    /// A coordinator's state, and what it knows of its links.
+    Coordinator(CoordinatorState<View, Report, Nested<S>>, Links),
     /// A scripted client's state.
     Script(ScriptState),
 }
@@ -55,7 +56,7 @@ impl<S> ActorState<S> {
         match self {
             ActorState::Replica(replica) => Some(&replica.view),
             ActorState::Gateway(gateway) => Some(&gateway.view),
-            ActorState::Coordinator(coordinator) => Some(&coordinator.decided),
+            ActorState::Coordinator(coordinator, _) => Some(&coordinator.decided),
             ActorState::Script(_) | ActorState::Stopped => None,
         }
     }
@@ -117,7 +118,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> stateright::actor::Actor for Actor<S, M>
                 let mut nested = Out::new();
                 let started = coordinator.start(id, storage.clone().map(Nested), &mut nested);
                 lift(nested, out, Message::Views, Timer::Views, |Nested(store)| store);
-                started.map_or(ActorState::Stopped, ActorState::Coordinator)
+                let links = Links::at_level(coordinator.level);
+                started.map_or(ActorState::Stopped, |it| ActorState::Coordinator(it, links))
             }
             Actor::Replica(replica) => replica.on_start(id, storage, out),
             Actor::Gateway(gateway) => gateway.on_start(storage, out),
@@ -155,12 +157,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> stateright::actor::Actor for Actor<S, M>
                     .on_msg(id, part, src, msg, out));
             }
             Actor::Coordinator(coordinator) => {
-                let Message::Views(msg) = msg else { return };
-                let mut nested = Out::new();
-                with_part!(state, ActorState::Coordinator, |part| {
-                    coordinator.receive(id, part, src, msg, &mut nested)
+                coordinate(state, out, |parts, out| {
+                    coordinator.on_chain_msg(id, parts, src, msg, out)
                 });
-                lift(nested, out, Message::Views, Timer::Views, |Nested(store)| store);
             }
             Actor::Script(script) => {
                 with_part!(state, ActorState::Script, |part| script.on_msg(part, msg, out));
@@ -186,11 +185,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> stateright::actor::Actor for Actor<S, M>
             }
             Actor::Coordinator(coordinator) => {
                 let Timer::Views(timer) = timer else { return };
-                let mut nested = Out::new();
-                with_part!(state, ActorState::Coordinator, |part| {
-                    coordinator.timeout(id, part, timer, &mut nested)
+                coordinate(state, out, |parts, out| {
+                    coordinator.on_chain_timeout(id, parts, *timer, out)
                 });
-                lift(nested, out, Message::Views, Timer::Views, |Nested(store)| store);
             }
             Actor::Script(_) => {}
         }
@@ -204,6 +201,34 @@ impl<S: Store<Key, Row>, M: Mechanisms> stateright::actor::Actor for Actor<S, M>
             Actor::Script(_) => "client".to_string(),
         }
     }
+}
+
+/// Runs a coordinator's handler on both parts of its state. A borrowed state that is not changed
+/// stays borrowed, and an owned one is not copied.
+fn coordinate<S: Store<Key, Row>, M: Mechanisms>(
+    state: &mut Cow<'_, ActorState<S>>,
+    out: &mut Out<Actor<S, M>>,
+    handle: impl FnOnce(Parts<'_, '_, S>, &mut Output<S, M>),
+) {
+    let whole = std::mem::replace(state, Cow::Owned(ActorState::Stopped));
+    let original = if let Cow::Borrowed(it) = whole { Some(it) } else { None };
+    let (mut views, mut links) = match whole {
+        Cow::Borrowed(ActorState::Coordinator(views, links)) => {
+            (Cow::Borrowed(views), Cow::Borrowed(links))
+        }
+        Cow::Owned(ActorState::Coordinator(views, links)) => (Cow::Owned(views), Cow::Owned(links)),
+        other => return *state = other,
+    };
+    let mut output = Output { views: Out::new(), pings: Vec::new() };
+    handle((&mut views, &mut links), &mut output);
+    lift(output.views, out, Message::Views, Timer::Views, |Nested(store)| store);
+    output.pings.into_iter().for_each(|(dst, msg)| out.send(dst, msg));
+    *state = match (original, views, links) {
+        (Some(original), Cow::Borrowed(_), Cow::Borrowed(_)) => Cow::Borrowed(original),
+        (_, views, links) => {
+            Cow::Owned(ActorState::Coordinator(views.into_owned(), links.into_owned()))
+        }
+    };
 }
 
 nested_store!(coordinator::Key, coordinator::Row<View>, Key::Views, Row::Views);

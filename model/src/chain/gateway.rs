@@ -16,10 +16,15 @@
 //! - **Copies.** While its view has fewer members than `min-copies`, a gateway holds writes back,
 //!   because the head would not accept them. A write that is still unsent at its deadline has not
 //!   happened, and is reported as *unavailable*.
+//! - **Cut links.** A gateway that cannot reach the head or the tail uses another member: see
+//!   `gateway/reach.rs`.
 //! - **Clients** learn the incarnation from [`Message::Opened`], and put it in their operations'
 //!   ids. A duplicate [`Message::Invoke`], or one of an earlier incarnation, is ignored.
 
 mod mutants;
+mod reach;
+
+pub(crate) use reach::Reach;
 
 use super::bounds::check_request;
 use super::{Actor, ActorState, Key, Message, Reads, Row, Timeouts, Timer, View};
@@ -45,6 +50,8 @@ pub struct Gateway<S, M = Intact> {
     timeouts: Timeouts,
     copies: usize,
     persistent_from: Option<u32>,
+    /// The feature level with which the gateway starts.
+    pub(crate) level: u32,
     mechanisms: M,
     rules: Rules,
     store: PhantomData<S>,
@@ -66,6 +73,8 @@ pub struct State<S> {
     pub view: View,
     /// The request slots in use, by lane number.
     pub lanes: BTreeMap<u32, RequestSlot>,
+    /// The members that the gateway reaches. Not saved.
+    pub(crate) reach: Reach,
 }
 
 /// An operation in flight, with its key and its read policy.
@@ -113,6 +122,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             timeouts,
             copies: 1,
             persistent_from,
+            level: 1,
             mechanisms,
             rules: Rules::default(),
             store,
@@ -162,7 +172,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         if !view.coordinators.is_empty() {
             out.set_timer(Timer::Follow, self.timeouts.follow.clone());
         }
-        ActorState::Gateway(State { store, incarnation, view, lanes: BTreeMap::new() })
+        let reach = Reach::at_level(self.level);
+        ActorState::Gateway(State { store, incarnation, view, lanes: BTreeMap::new(), reach })
     }
 
     pub(super) fn on_msg(
@@ -184,6 +195,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             Message::Redirect(Redirect { view })
             | Message::Views(coordinator::Msg::Install(Install { view })) => {
                 self.on_view(id, state, view, out)
+            }
+            Message::Pong(_) if state.reach.awaits(src) => state.to_mut().reach.on_pong(src),
+            Message::Level(level) if level > state.reach.level => {
+                state.to_mut().reach.level = level
             }
             _ => {} // not for gateways
         }
@@ -209,7 +224,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             let outcome = Outcome::Refused(refusal);
             return out.send(self.client, Message::Return(Return { id, outcome }));
         }
-        self.request(target, id, (key, op, reads), out);
+        self.request(&state.view, target, id, (key, op, reads), out);
         if let Some(deadline) = self.timeouts.deadline {
             out.set_timer(Timer::Deadline(id.lane), deadline..deadline);
         }
@@ -244,6 +259,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let state = state.to_mut();
         state.store.put(Key::View, Row::View(view.clone()));
         out.save(state.store.clone());
+        state.reach.keep_only(&view.chain);
         state.view = view;
         let mut sent = BTreeSet::new();
         for (number, lane) in &state.lanes {
@@ -251,7 +267,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 let op_id = state.op_id(id, *number, lane.seq);
                 let target = self.target(state, &op, reads);
                 sent.extend(target.map(|_| *number));
-                self.request(target, op_id, (key, op, reads), out);
+                self.request(&state.view, target, op_id, (key, op, reads), out);
             }
         }
         for (number, lane) in &mut state.lanes {
@@ -270,7 +286,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         match timer {
             Timer::Retry(lane) => self.on_retry(id, state, *lane, out),
             Timer::Deadline(lane) => self.on_deadline(id, state, *lane, out),
-            Timer::Follow => self.on_follow(state, out),
+            Timer::Follow => {
+                self.ping_again(id, state, out);
+                self.on_follow(state, out);
+            }
             // Timers of other actors.
             Timer::Resend
             | Timer::Learn
@@ -308,7 +327,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let Some((key, op, reads)) = lane.pending.clone() else {
             return;
         };
-        let target = if op.is_read() { state.view.tail() } else { self.head(state) };
+        let target = if op.is_read() { state.last_reachable() } else { self.entry(state) };
         let asks = number == 0 || self.keeps(Rule::RetryInEachLane);
         if asks && self.keeps(Rule::Retry) {
             let op_id = state.op_id(id, number, lane.seq);
@@ -316,7 +335,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             if is_first && let Some(lane) = state.to_mut().lanes.get_mut(&number) {
                 lane.sent = true;
             }
-            self.request(target, op_id, (key, op, reads), out);
+            self.request(&state.view, target, op_id, (key, op, reads), out);
+            self.ping_members(id, state, out);
         }
     }
 
@@ -356,13 +376,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Sends an operation to `target`, if there is one, and sets its retry timer.
     fn request(
         &self,
+        view: &View,
         target: Option<Id>,
         id: OpId,
         (key, op, reads): Pending,
         out: &mut Out<Actor<S, M>>,
     ) {
         if let Some(target) = target {
-            out.send(target, Message::Request(Request { id, key, op, reads }));
+            let is_direct = op.is_read() || view.head() == Some(target);
+            let request = Request { id, key, op, reads };
+            out.send(
+                target,
+                if is_direct { Message::Request(request) } else { Message::Relay(request) },
+            );
         }
         out.set_timer(Timer::Retry(id.lane), self.timeouts.retry.clone());
     }
@@ -371,20 +397,21 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// may answer for a read.
     fn target(&self, state: &State<S>, op: &Op, reads: Reads) -> Option<Id> {
         if !op.is_read() {
-            return self.head(state);
+            return self.entry(state);
         }
         if reads == Reads::Tail {
-            return state.view.tail();
+            return state.last_reachable();
         }
         let nearest = self.nearest.filter(|id| state.view.chain.contains(id));
-        nearest.or(state.view.tail())
+        nearest.or_else(|| state.last_reachable())
     }
 
-    /// Returns the head, or `None` while the chain has too few members to accept writes.
-    fn head(&self, state: &State<S>) -> Option<Id> {
+    /// Returns the member that gets writes, which is normally the head, or `None` while the chain
+    /// has too few members to accept writes.
+    fn entry(&self, state: &State<S>) -> Option<Id> {
         let has_copies = state.view.has_copies(self.copies);
         let sends = has_copies || !self.keeps(Rule::CopiesAwaited);
-        state.view.head().filter(|_| sends)
+        state.first_reachable().filter(|_| sends)
     }
 }
 

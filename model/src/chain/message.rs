@@ -2,8 +2,8 @@
 
 use super::View;
 use super::msg::{
-    Ack, Caught, Changes, Durable, Fetch, Invoke, Missing, Opened, Redirect, Reply, Request,
-    Resume, Resumed, Return, Rows, Scan, ScanFor, Scanned, Unsure, Update,
+    Ack, Caught, Changes, Durable, Fetch, Invoke, Missing, Opened, Ping, Pong, Redirect, Reply,
+    Request, Resume, Resumed, Return, Rows, Scan, ScanFor, Scanned, Unsure, Update,
 };
 use crate::coordinator;
 use stateright::actor::Id;
@@ -75,9 +75,20 @@ pub enum Message {
     Synced(Durable),
     /// A replica asks the head, or another member, for its commit index.
     CommitQuery(Unsure),
-    /// A node tells its replica which feature level it has stored. From level 3 on, the tail of a
-    /// node reads ahead.
+    /// A node tells its actors which feature level it has stored. From level 3 on, the tail of a
+    /// node reads ahead. From level 4 on, actors send the messages below.
     Level(u32),
+    /// A gateway or a coordinator tests its path to a replica.
+    Ping(Ping),
+    /// A replica answers a `Ping`.
+    Pong(Pong),
+    /// A member is asked to pass a write on to the head, which its gateway cannot reach.
+    Relay(Request),
+    /// A removed replica measures how long its disk takes to sync.
+    DiskProbe,
+    /// A removed replica of this epoch has not shown that its disk is fast enough. It asks to join
+    /// only a chain that lacks copies.
+    JoinIfNeeded(u64),
 }
 
 impl Message {
@@ -87,6 +98,7 @@ impl Message {
     ///   later.
     /// - An `Ack` or a `Reply` concerns committed entries, and a `Durable` synced ones. No crash
     ///   loses either.
+    /// - `Ping`, `Pong` and `JoinIfNeeded` promise nothing, and must not wait for a slow disk.
     /// - `Synced` waits, because its arrival tells a replica that its disk has the entry.
     pub fn leaves_at_once(&self, src: Id) -> bool {
         match self {
@@ -98,13 +110,16 @@ impl Message {
             | Message::CommitQuery(_)
             | Message::Ack(_)
             | Message::ReadAhead(_)
+            | Message::Ping(_)
+            | Message::Pong(_)
+            | Message::JoinIfNeeded(_)
             | Message::Scanned(_)
             | Message::ScanFor(_) => true,
             // A request sent by the gateway itself waits for the disk sync, because the gateway's
             // incarnation number must be durable before it is used.
-            Message::Request(Request { id, .. }) | Message::Reply(Reply { id, .. }) => {
-                src != id.gateway
-            }
+            Message::Request(Request { id, .. })
+            | Message::Relay(Request { id, .. })
+            | Message::Reply(Reply { id, .. }) => src != id.gateway,
             _ => false,
         }
     }
@@ -138,7 +153,9 @@ impl Debug for Message {
         let (name, fields) = self.parts();
         let Some(fields) = fields else { return f.write_str(name) };
         match self {
-            Message::Views(_) | Message::Level(_) => f.debug_tuple(name).field(fields).finish(),
+            Message::Views(_) | Message::Level(_) | Message::Relay(_) => {
+                f.debug_tuple(name).field(fields).finish()
+            }
             Message::CommitNotice(Update { term, index, entry }) => {
                 let mut notice = f.debug_struct(name);
                 notice.field("term", term).field("index", index).field("entry", entry).finish()
@@ -152,6 +169,7 @@ impl Debug for Message {
             }
             Message::CommitQuery(Unsure { epoch })
             | Message::DataDiverged(epoch)
+            | Message::JoinIfNeeded(epoch)
             | Message::Rebootstrap(epoch) => f.debug_struct(name).field("epoch", epoch).finish(),
             _ => fields.fmt(f),
         }

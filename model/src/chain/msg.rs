@@ -243,6 +243,28 @@ pub struct Resumed {
     pub goes_on: bool,
 }
 
+/// A test of the path to a replica. It goes there directly, or through one coordinator.
+#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Ping {
+    /// The gateway or coordinator that asks.
+    pub origin: Id,
+    /// The replica that is to answer.
+    pub target: Id,
+}
+
+/// A replica's answer to a [`Ping`], which takes the same path back.
+#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Pong {
+    /// The gateway or coordinator that has asked.
+    pub origin: Id,
+    /// The replica that answers.
+    pub target: Id,
+    /// Whether the replica has a lease, which shows that most coordinators hear it.
+    pub has_lease: bool,
+}
+
 impl Entry {
     /// Returns the size of the entry's keys and values in bytes.
     pub fn bytes(&self) -> usize {

@@ -40,9 +40,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Prune for Actor<S, M> {
             (Actor::Gateway(gateway), ActorState::Gateway(state)) => {
                 gateway.is_obsolete(state, msg)
             }
-            (Actor::Coordinator(coordinator), ActorState::Coordinator(state)) => {
-                let Message::Views(msg) = msg else { return true };
-                coordinator.is_obsolete(state, msg)
+            (Actor::Coordinator(coordinator), ActorState::Coordinator(state, links)) => {
+                let Message::Views(msg) = msg else { return !links.are_judged() };
+                !links.are_judged() && coordinator.is_obsolete(state, msg)
             }
             (Actor::Script(script), ActorState::Script(state)) => script.is_obsolete(state, msg),
             (

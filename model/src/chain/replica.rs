@@ -43,11 +43,12 @@
 //! The other handlers are in `replica/`. `updates` logs, forwards and commits entries, `reads`
 //! chooses the replica that answers a read, and `views` installs views. `batches` runs a
 //! [`Machine`] on the rows of `overlay`. `teach` and `learn` are the tail's and the learner's side
-//! of a state transfer, and `outage` extends it to a chain with a member down. `leave` takes a
-//! member out. `rollback` and `resync` deal with a rolled-back disk and with diverged data, and
-//! `rescue` reads the last surviving replica. `compat` has the requests that nodes no longer send.
-//! `mutants` has the deliberate bugs that the model checker must catch: skip calls into it as you
-//! read.
+//! of a state transfer, `pace` lets a slow learner catch up, and `outage` extends a transfer to a
+//! chain with a member down. `relay` serves gateways behind cut links. `leave` takes a member out,
+//! and `disk` keeps one with a slow disk out. `rollback` and `resync` deal with a rolled-back disk
+//! and with diverged data, and `rescue` reads the last surviving replica. `compat` has the requests
+//! that nodes no longer send. `mutants` has the deliberate bugs that the model checker must catch:
+//! skip calls into it as you read.
 //!
 //! A replica's *successor* is the next member of the chain. A tail that has handed over to a
 //! learner has the learner as its successor, and is the learner's *predecessor*. The replica
@@ -55,12 +56,15 @@
 
 mod batches;
 mod compat;
+mod disk;
 mod learn;
 mod leave;
 mod mutants;
 mod outage;
 mod overlay;
+mod pace;
 mod reads;
+mod relay;
 mod rescue;
 mod resync;
 mod rollback;
@@ -69,7 +73,9 @@ mod updates;
 mod views;
 
 pub use compat::SCAN_KEYS;
+pub(crate) use disk::DiskCheck;
 pub use learn::Cursor;
+pub(crate) use pace::Pace;
 
 use super::encoding;
 use super::term::Progress;
@@ -185,6 +191,10 @@ pub struct State<S> {
     pub lease: Lease,
     /// The feature level that the replica was last told of. Not saved.
     pub level: u32,
+    /// What a removed replica has found out about its disk. Not saved.
+    pub(crate) disk: DiskCheck,
+    /// The limit on a tail's commits while its learner catches up. Not saved.
+    pub(crate) pace: Option<Pace>,
 }
 
 /// The size and extent of the committed entries that a replica keeps in its log.
@@ -394,6 +404,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             unheard: 0,
             lease,
             level: self.level,
+            disk: DiskCheck::default(),
+            pace: None,
         };
         if self.keeps(Rule::LogRecovery) {
             let resumes_learning = self.keeps(Rule::LearnerRecovers);
@@ -436,6 +448,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 self.on_read_batch(id, state, &it, out)
             }
             Message::Request(it) => self.on_read(id, state, it, out),
+            Message::Relay(it) if !it.op.is_read() => self.on_relay(id, state, src, it, out),
+            Message::Ping(ping) if ping.target == id => Self::on_ping(state, src, ping, out),
+            Message::DiskProbe if src == id => self.on_disk_probe(id, state, out),
             Message::Update(update) => self.on_update(id, state, src, update, out),
             Message::Synced(synced) if src == id => self.on_synced(id, state, synced, out),
             Message::Durable(durable) => self.on_durable(id, state, src, durable, out),
@@ -530,6 +545,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return self.ask_for_removal(state, out);
         }
         self.probe(id, state, out);
+        self.keep_committing(id, state, out);
         self.heartbeat(id, state, out);
     }
 

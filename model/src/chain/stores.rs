@@ -27,13 +27,21 @@ pub fn with_store<S, T, E>(
             unheard: it.unheard,
             lease: it.lease,
             level: it.level,
+            disk: it.disk,
+            pace: it.pace,
         }),
-        ActorState::Gateway(gateway::State { store, incarnation, view, lanes }) => {
-            ActorState::Gateway(gateway::State { store: convert(store)?, incarnation, view, lanes })
+        ActorState::Gateway(gateway::State { store, incarnation, view, lanes, reach }) => {
+            ActorState::Gateway(gateway::State {
+                store: convert(store)?,
+                incarnation,
+                view,
+                lanes,
+                reach,
+            })
         }
-        ActorState::Coordinator(it) => {
+        ActorState::Coordinator(it, links) => {
             let rest = of_coordinator(&it, ());
-            ActorState::Coordinator(of_coordinator(&rest, Nested(convert(it.store.0)?)))
+            ActorState::Coordinator(of_coordinator(&rest, Nested(convert(it.store.0)?)), links)
         }
     })
 }

@@ -16,6 +16,10 @@ use crate::wire::Number::{One, Two};
 /// The feature level from which all learners refuse stale pages, so that a tail may read ahead.
 pub const READS_AHEAD: u32 = 3;
 
+/// The feature level from which actors work around cut links, lossy links and slow disks, and a
+/// tail slows writes down for its learner.
+pub const PARTIAL_FAILURES: u32 = 4;
+
 crate::wire::table! {
     Message {
         Opened = One(0), level 1;
@@ -45,10 +49,15 @@ crate::wire::table! {
         DataDiverged = Two(20), level 1;
         Rebootstrap = Two(21), level 1;
         ReadAhead = Two(22), level READS_AHEAD;
+        Ping = Two(27), level PARTIAL_FAILURES;
+        Pong = Two(28), level PARTIAL_FAILURES;
+        Relay = Two(29), level PARTIAL_FAILURES, if is_request;
+        JoinIfNeeded = Two(30), level PARTIAL_FAILURES;
     }
     without fields {
         Join = Two(23);
         Leave = Two(24);
+        DiskProbe = Two(31);
     }
     decoded as the message that has the number {
         Committed = One(19);

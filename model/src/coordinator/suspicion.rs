@@ -205,7 +205,13 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
 
     /// Notes that a removed node is reachable again. Returns whether to ignore its report, because
     /// another coordinator still receives nothing from the node.
-    fn has_to_wait(&self, id: Id, state: &mut StateOf<V, S>, src: Id, out: &mut Out<Self>) -> bool {
+    pub(crate) fn has_to_wait(
+        &self,
+        id: Id,
+        state: &mut StateOf<V, S>,
+        src: Id,
+        out: &mut Out<Self>,
+    ) -> bool {
         let pause = self.timeouts.pause;
         if pause == 0 || state.decided.members().contains(&src) || !self.keeps(Rule::MissedWait) {
             return false;
@@ -223,7 +229,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     /// Returns a member's suspicion timeout, doubled `doubt` times. A learner's timeout doubles at
     /// most once, because it is already long, and other replicas cannot join until a dead learner
     /// is dropped.
-    pub(super) fn suspect(&self, view: &V, id: Id, member: Id, doubt: u32) -> Range<Duration> {
+    pub(crate) fn suspect(&self, view: &V, id: Id, member: Id, doubt: u32) -> Range<Duration> {
         let is_newcomer = !view.leased().contains(&member);
         let Timeouts { suspect, suspect_newcomer, .. } = &self.timeouts;
         let (silence, doublings) =

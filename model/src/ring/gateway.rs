@@ -48,7 +48,11 @@ use std::time::Duration;
 
 /// How far a refused gateway advances its ballot counter past the competing gateway's. This is more
 /// ballots than the competitor can use during the backoff.
-pub(super) const STRIDE: u64 = 1 << 16;
+pub(crate) const STRIDE: u64 = 1 << 16;
+
+/// The most times that an operation's stride doubles. During a backoff, rivals that are refused
+/// later skip as many ballots, so with a fixed stride an operation could lose for ever.
+const MAX_DOUBLINGS: u32 = 12;
 
 /// The number of payload bytes that adds one base timeout to the resend timeout.
 const BYTES_PER_TIMEOUT: usize = 128 << 10;
@@ -643,7 +647,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// another gateway is competing: the gateway backs off for a random time, and skips the ballots
     /// that the competitor may use meanwhile. A write that began with a piggybacked promise skips
     /// those ballots without waiting, because it is already proposed, and further competing writes
-    /// could make its outcome unknown.
+    /// could make its outcome unknown. The more attempts an operation has lost, the more ballots it
+    /// skips, so that it outbids newer operations.
     ///
     /// The gateway skips the refused ballots even if the attempt has ended. The refusals of a
     /// distant replica are all late, and it would otherwise take no write below its fence.
@@ -658,13 +663,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             state.to_mut().n = promised.n;
         }
         let Some(pending) = state.pending(&id) else { return };
+        let stride = STRIDE << pending.attempts.saturating_sub(2).min(MAX_DOUBLINGS);
         let (is_first, leap) = match &pending.phase {
             Phase::Preparing { ballot, .. } if *ballot == of && pending.attempts == 1 => (true, 0),
-            Phase::Preparing { ballot, .. } if *ballot == of => (false, STRIDE),
+            Phase::Preparing { ballot, .. } if *ballot == of => (false, stride),
             // The node has already accepted this proposal, and is only refusing its delayed
             // `Prepare`.
             Phase::Accepting { rider, .. } if *rider == Some(promised) => return,
-            Phase::Accepting { ballot, is_prepared, .. } if *ballot == of => (!is_prepared, STRIDE),
+            Phase::Accepting { ballot, is_prepared, .. } if *ballot == of => (!is_prepared, stride),
             _ => return,
         };
         let state = state.to_mut();

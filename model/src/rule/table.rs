@@ -681,4 +681,16 @@ rules! {
     MapStays,
     /// Commands change their queues only while none is in flight.
     SwitchWaits,
+    /// A gateway that has to retry pings the members, and avoids those that do not answer.
+    MembersPinged,
+    /// A member answers a relayed write that is committed.
+    RelayAnswers,
+    /// A coordinator pings a silent member through the other coordinators.
+    LinksTested,
+    /// A removed replica times its disk before it asks to join.
+    DiskChecked,
+    /// A replica with a slow disk asks to join a chain that lacks copies.
+    NeededJoins,
+    /// A tail commits more slowly than its learner catches up.
+    WritesPaced,
 }

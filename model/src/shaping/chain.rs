@@ -159,7 +159,7 @@ impl<S, R: Received<Message>> Shaper<ActorState<S>, Message, Timer, R> for Chain
         now: Duration,
     ) -> Option<Duration> {
         match (state, timer) {
-            (ActorState::Coordinator(state), Timer::Views(coordinator::Timer::Drive)) => {
+            (ActorState::Coordinator(state, _), Timer::Views(coordinator::Timer::Drive)) => {
                 ballot_end(id, state, network, set.end)
             }
             // A request that was dropped still shows that the learner lives.

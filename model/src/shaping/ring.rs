@@ -8,17 +8,22 @@ use super::shaper::{Received, Shaper};
 use super::turns::{Rivals, Turns};
 use crate::coordinator;
 use crate::kv::Key;
+use crate::ring::gateway::STRIDE;
+use crate::ring::msg::Refuse;
 use crate::ring::place::position;
 use crate::ring::{
     ActorState, Ballot, Message, Phase, ProposerState, RequestSlot, SPANS, Timer, View,
 };
 use stateright::actor::{Envelope, Id};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
-/// The longest wait of an attempt for its turn, and the longest backoff.
+/// The longest wait of a write for its turn or of a refusal, and the longest backoff.
 const MAX_WAIT: Duration = Duration::from_secs(1);
+
+/// Maximum number of refusals that are held back.
+const MAX_REFUSALS: usize = 1024;
 
 /// The position after which a page starts.
 type Cursor = Option<(u64, Key)>;
@@ -32,6 +37,8 @@ pub struct RingShaper<R, T = Turns> {
     /// The writes that wait for their turn, by the time of their next check and their request slot.
     /// Each has the time at which it arrived.
     writes: BTreeMap<(Duration, u32), (Duration, R)>,
+    /// The refusals that wait for a distant rival's attempt, by the time at which they go on.
+    refusals: VecDeque<(Duration, R)>,
     /// The pages on their way, by epoch, newcomer and token range.
     pages: BTreeMap<(u64, Id, u64), Pages<Cursor>>,
 }
@@ -50,6 +57,7 @@ impl<R, T> RingShaper<R, T> {
             patience: Patience::default(),
             rivals,
             writes: BTreeMap::new(),
+            refusals: VecDeque::new(),
             pages: BTreeMap::new(),
         }
     }
@@ -74,6 +82,15 @@ impl<R: Received<Message>, T: Rivals> RingShaper<R, T> {
         None
     }
 
+    /// Holds a refusal back for a time, unless too many wait.
+    fn hold_refusal(&mut self, sent: R, until: Duration) -> Option<R> {
+        if self.refusals.len() == MAX_REFUSALS {
+            return Some(sent);
+        }
+        self.refusals.insert(self.refusals.partition_point(|it| it.0 <= until), (until, sent));
+        None
+    }
+
     /// Notes the attempts in a message, which may be those of distant rivals.
     fn note_attempts(&mut self, msg: &Message, now: Duration) {
         let mut note =
@@ -87,7 +104,7 @@ impl<R: Received<Message>, T: Rivals> RingShaper<R, T> {
         }
     }
 
-    /// Implements [`Shaper::hold`], which needs no state.
+    /// Implements the part of [`Shaper::hold`] that needs no state.
     #[inline]
     pub(crate) fn admit(&mut self, sent: R, network: &impl Network, now: Duration) -> Option<R> {
         let Envelope { src, msg, .. } = sent.read();
@@ -130,13 +147,12 @@ impl<R: Received<Message>, T: Rivals> RingShaper<R, T> {
         if timer == Timer::Resend(lane) {
             return Some(self.backoff.postpone((id, lane), set, link.answer_time(2), now));
         }
-        // A node that does not see its rivals waits for two to six round trips. The last digits of
-        // the actor's random backoff choose how many.
-        let percent = 200 + (set.end - set.start).subsec_nanos() % 400;
-        let blind =
-            (network.farthest() >= LONG).then(|| set.start + link.round_trip * percent / 100);
-        let turn = self.rivals.turns().turn(&pending.key, id, network, now);
-        Some(turn.or(blind)?.min(set.start + MAX_WAIT))
+        // The backoff lasts 1.2 to 2.4 round trips. The last digits of the actor's random one
+        // choose how many. In a longer wait, such as for a turn, rivals would overtake the next
+        // ballot.
+        let percent = 120 + (set.end - set.start).subsec_nanos() % 120;
+        let wait = (link.round_trip * percent / 100).min(MAX_WAIT);
+        (network.farthest() >= LONG).then(|| set.start + wait)
     }
 }
 
@@ -146,11 +162,16 @@ impl<S, R: Received<Message>, T: Rivals> Shaper<ActorState<S>, Message, Timer, R
     #[inline]
     fn hold(
         &mut self,
-        _: &ActorState<S>,
+        state: &ActorState<S>,
         sent: R,
         network: &impl Network,
         now: Duration,
     ) -> Option<R> {
+        if let (ActorState::Gateway(state), Message::Refuse(refuse)) = (state, sent.read().msg)
+            && let Some(wait) = time_for_rival(state, refuse, network)
+        {
+            return self.hold_refusal(sent, now + wait);
+        }
         self.admit(sent, network, now)
     }
 
@@ -171,6 +192,9 @@ impl<S, R: Received<Message>, T: Rivals> Shaper<ActorState<S>, Message, Timer, R
         network: &impl Network,
         now: Duration,
     ) -> Option<R> {
+        if self.refusals.front().is_some_and(|(due, _)| *due <= now) {
+            return self.refusals.pop_front().map(|(_, sent)| sent);
+        }
         while let Some(first) = self.writes.first_entry().filter(|it| it.key().0 <= now) {
             let write = first.remove();
             if let Some(sent) = self.await_turn(write, network, now) {
@@ -181,7 +205,8 @@ impl<S, R: Received<Message>, T: Rivals> Shaper<ActorState<S>, Message, Timer, R
     }
 
     fn due(&self) -> Option<Duration> {
-        self.writes.keys().next().map(|it| it.0)
+        let write = self.writes.keys().next().map(|it| it.0);
+        write.into_iter().chain(self.refusals.front().map(|it| it.0)).min()
     }
 
     fn postpone(
@@ -222,6 +247,21 @@ impl<S, R: Received<Message>, T: Rivals> Shaper<ActorState<S>, Message, Timer, R
             _ => None,
         }
     }
+}
+
+/// Returns how long a refusal should wait, so that the retry reaches the replicas after the
+/// `Accept` of a more distant rival. A near gateway would otherwise ruin each of that rival's
+/// attempts. A ballot that is not far ahead has lost no attempt, and may be long over.
+fn time_for_rival<S>(
+    state: &ProposerState<S>,
+    Refuse { id, ballot, promised }: &Refuse,
+    network: &impl Network,
+) -> Option<Duration> {
+    let pending = state.lanes.get(&id.lane)?.pending.as_ref()?;
+    let own = network.to_majority(id.gateway, state.view.replicas(position(&pending.key)));
+    let farther = network.round_trip([promised.gateway]).saturating_sub(own.round_trip);
+    let has_lost = promised.n.saturating_sub(ballot.n) >= STRIDE / 2;
+    (has_lost && farther >= LONG).then(|| MAX_WAIT.min(farther * 3 / 2))
 }
 
 /// Returns the ballot, the key's position and the promises of the attempt that a timer is for, if

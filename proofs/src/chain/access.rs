@@ -528,7 +528,7 @@ pub fn coordinators(
     system: &impl SystemAccess,
 ) -> impl Iterator<Item = (Id, &ChainCoordinatorState)> {
     system.states().enumerate().filter_map(|(id, state)| match state {
-        ActorState::Coordinator(state) => Some((Id::from(id), state)),
+        ActorState::Coordinator(state, _) => Some((Id::from(id), state)),
         _ => None,
     })
 }

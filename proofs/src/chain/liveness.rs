@@ -121,7 +121,7 @@ impl Config {
         match action {
             ActorModelAction::Deliver { src, dst, msg } => match (state(*dst), &**msg) {
                 (
-                    ActorState::Coordinator(state),
+                    ActorState::Coordinator(state, _),
                     Message::Views(coordinator::Msg::Report(Report::Silent { .. })),
                 ) => {
                     self.allows_false_suspicion(&state.decided)
@@ -143,7 +143,7 @@ impl Config {
                 (Timer::Lapse(_), _) => {
                     self.view().coordinators.iter().any(|other| awaits_end(system, *other, *id))
                 }
-                (Timer::Views(timer), ActorState::Coordinator(state)) => match timer {
+                (Timer::Views(timer), ActorState::Coordinator(state, _)) => match timer {
                     coordinator::Timer::Suspect(member) => {
                         let remains = |id: &Id| id != member && !state.suspects.contains(id);
                         let is_down = crashed[usize::from(*member)];
@@ -224,7 +224,7 @@ impl Config {
 /// Returns whether a coordinator suspects a member of the view that it follows.
 fn is_suspecting(system: &impl SystemAccess) -> bool {
     system.states().any(|state| match state {
-        ActorState::Coordinator(state) => {
+        ActorState::Coordinator(state, _) => {
             state.suspects.iter().any(|id| state.decided.chain.contains(id))
         }
         _ => false,

@@ -145,7 +145,7 @@ impl ClusterSnapshot {
         };
         let replicas = count(|state| matches!(state, ActorState::Replica(_)));
         let gateways = count(|state| matches!(state, ActorState::Gateway(_)));
-        let coordinators = count(|state| matches!(state, ActorState::Coordinator(_)));
+        let coordinators = count(|state| matches!(state, ActorState::Coordinator(_, _)));
         if replicas == 0 || gateways != replicas {
             return Err("give the traces of all nodes of a cluster with one chain".to_string());
         }
@@ -293,7 +293,7 @@ fn store(state: &ActorState<ProofStore>) -> Option<ProofStore> {
     match state {
         ActorState::Replica(state) => Some(state.store.clone()),
         ActorState::Gateway(state) => Some(state.store.clone()),
-        ActorState::Coordinator(state) => Some(state.store.0.clone()),
+        ActorState::Coordinator(state, _) => Some(state.store.0.clone()),
         _ => None,
     }
 }

@@ -466,7 +466,7 @@ fn kept_for_copies<W: World>(world: &W, state: &W::State) -> bool {
     let is_smaller =
         |view: &View| first_view(world).is_some_and(|first| view.chain.len() < first.chain.len());
     states.any(|state| match state {
-        ActorState::Coordinator(state) => {
+        ActorState::Coordinator(state, _) => {
             let mut members = state.decided.chain.iter();
             is_smaller(&state.decided)
                 && state.proposal.is_none()

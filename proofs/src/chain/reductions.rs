@@ -125,7 +125,7 @@ impl Config {
             ActorModelAction::Deliver { dst, msg, .. } => {
                 return match (state(*dst), Interned::get(*msg)) {
                     (
-                        ActorState::Coordinator(state),
+                        ActorState::Coordinator(state, _),
                         Message::Views(coordinator::Msg::Report(report)),
                     ) => {
                         let is_word = matches!(report, Report::BeginAnew { .. });
@@ -150,7 +150,7 @@ impl Config {
             (Timer::Lapse(_), _) => {
                 self.all_coordinators().iter().any(|other| awaits_end(system, *other, *id))
             }
-            (Timer::Views(timer), ActorState::Coordinator(state)) => match timer {
+            (Timer::Views(timer), ActorState::Coordinator(state, _)) => match timer {
                 coordinator::Timer::Suspect(member) => {
                     let mut chain = state.decided.chain.iter();
                     let remains = |id: &Id| id != member && !state.suspects.contains(id);
@@ -190,7 +190,7 @@ fn coordinator_index(id: Id, state: &ChainCoordinatorState) -> usize {
 /// Returns whether only an unexpired lease grant keeps the coordinator from voting to remove the
 /// member.
 pub(super) fn awaits_end(system: &impl SystemAccess, coordinator: Id, member: Id) -> bool {
-    let ActorState::Coordinator(state) = system.state(coordinator) else {
+    let ActorState::Coordinator(state, _) = system.state(coordinator) else {
         return false;
     };
     let to_it = messages(system).filter(|envelope| envelope.dst == coordinator);

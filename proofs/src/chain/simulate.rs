@@ -19,7 +19,7 @@ use chainring_model::chain::{
 };
 use chainring_model::coordinator::Coordinator;
 use chainring_model::internal::{Keeps, Rule};
-use chainring_model::internal::{READS_AHEAD, shaped};
+use chainring_model::internal::{PARTIAL_FAILURES, shaped};
 use chainring_model::kv::{Key, Op, Outcome};
 use chainring_model::shipped::ChainActors;
 use stateright::actor::{Envelope, Id};
@@ -66,8 +66,9 @@ impl Simulated {
         // Either a cluster file's defaults, or `min-copies = 1` without retention.
         let copies = if retained > 0 { 2 } else { 1 };
         let builder = ChainActors::new(timeouts, copies, retained, mechanisms);
-        // No shaper paces a tail here, so it reads ahead only in the runs with the largest pages.
-        let level = if parts == 10 { READS_AHEAD } else { 1 };
+        // No shaper paces a tail here, so only the runs with the largest pages have a level at
+        // which it reads ahead.
+        let level = if parts == 10 { PARTIAL_FAILURES } else { 1 };
         let builder = shaped(builder, level).executing(machine::INTACT);
         let gateway = |number: usize| Id::from(REPLICAS + number);
         let script = |number: usize| Id::from(REPLICAS + GATEWAYS + number);

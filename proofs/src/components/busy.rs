@@ -178,7 +178,7 @@ impl System {
             Ok((src, msg)) => actor.on_msg(index.into(), &mut state, src.into(), msg, &mut out),
             Err(timer) => actor.on_timeout(index.into(), &mut state, &timer, &mut out),
         }
-        if let ActorState::Coordinator(state) = &*state {
+        if let ActorState::Coordinator(state, _) = &*state {
             world.was_suspected |= state.suspects.contains(&world.slow.into());
         }
         world.states[index] = state.into_owned();

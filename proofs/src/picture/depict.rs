@@ -250,9 +250,10 @@ where
             (chain::ActorState::Gateway(before), chain::ActorState::Gateway(after)) => {
                 changed(Some(&before.view), &after.view, |it| chain_view(it))
             }
-            (chain::ActorState::Coordinator(before), chain::ActorState::Coordinator(after)) => {
-                of_coordinator(Some(before), after, chain_view)
-            }
+            (
+                chain::ActorState::Coordinator(before, _),
+                chain::ActorState::Coordinator(after, _),
+            ) => of_coordinator(Some(before), after, chain_view),
             _ => Vec::new(),
         }
     }

@@ -125,14 +125,14 @@ pub fn map_call<S: Store<Key, Row>, M: Mechanisms>(
         (Event::Start(_), _, ActorState::Gateway(after)) => {
             return gateway::check(call, None, after, steps);
         }
-        (Event::Start(_), _, ActorState::Coordinator(_)) => return Ok(()),
+        (Event::Start(_), _, ActorState::Coordinator(_, _)) => return Ok(()),
         (_, ActorState::Replica(before), ActorState::Replica(after)) => {
             (Fields::of(before), &before.store, after)
         }
         (_, ActorState::Gateway(before), ActorState::Gateway(after)) => {
             return gateway::check(call, Some(before), after, steps);
         }
-        (_, ActorState::Coordinator(before), ActorState::Coordinator(after)) => {
+        (_, ActorState::Coordinator(before, _), ActorState::Coordinator(after, _)) => {
             let before = views::Known::of(before, received);
             let after = views::Known::of(after, call.sent().map(|(_, msg)| msg));
             return views::check(&before, &after, steps);

@@ -56,7 +56,7 @@ pub(crate) fn map_chain_call<S: Store<chain::Key, chain::Row>, M: Mechanisms>(
 ) -> Verdict {
     let chain::Actor::Coordinator(coordinator) = call.actor else { return lease::map(call, steps) };
     let embedding: Embedding<chain::Actor<S, M>, chain::View, Nested<S>> = Embedding {
-        state: |it| if let chain::ActorState::Coordinator(it) = it { Some(it) } else { None },
+        state: |it| if let chain::ActorState::Coordinator(it, _) = it { Some(it) } else { None },
         msg: |it| if let chain::Message::Views(it) = it { Some(it) } else { None },
         timer: |it| if let chain::Timer::Views(it) = it { Some(it) } else { None },
         store: |it| Nested(it.clone()),

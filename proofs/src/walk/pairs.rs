@@ -162,9 +162,13 @@ fn every_pair_meets_in_a_model_or_in_a_walk() {
 }
 
 #[test]
-fn the_default_set_has_each_protocol_with_every_feature() {
-    for name in ["chain-shipped", "ring-shipped-join", "ring-shipped-crash"] {
+fn the_default_set_has_each_protocol_with_every_feature_but_partial_failures() {
+    for (name, off) in [
+        ("chain-shipped", vec!["partial failures"]),
+        ("ring-shipped-join", vec![]),
+        ("ring-shipped-crash", vec![]),
+    ] {
         let entry = models::find(name).expect("a model");
-        assert_eq!((entry.effort, entry.switched_off()), (Effort::Default, Some(Vec::new())));
+        assert_eq!((entry.effort, entry.switched_off()), (Effort::Default, Some(off)));
     }
 }

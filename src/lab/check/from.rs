@@ -163,7 +163,8 @@ impl Seen {
     fn forget_standbys(&mut self) {
         let views = self.states.values().filter_map(State::view);
         let named: BTreeSet<Id> = views.flat_map(|view| view.coordinators.clone()).collect();
-        let coordinators = self.states.iter().filter(|(_, it)| matches!(it, State::Coordinator(_)));
+        let coordinators =
+            self.states.iter().filter(|(_, it)| matches!(it, State::Coordinator(..)));
         let standbys: Vec<Id> =
             coordinators.map(|(id, _)| *id).filter(|id| !named.contains(id)).collect();
         let is_standby = |id: &Id| standbys.contains(id);

@@ -99,7 +99,7 @@ fn a_coordinator_waits_for_busy_members_only_and_finishes_its_ballot() {
     assert_eq!(postponed_by(0, &this.state, drive), [1]);
     this.fires(drive);
     assert!(postponed_by(0, &this.state, drive).is_empty());
-    let ActorState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
+    let ActorState::Coordinator(state, _) = &mut this.state else { panic!("it has a store") };
     state.accepted = state.proposal.take().map(|proposal| (proposal.ballot, view()));
     assert!(postponed_by(0, &this.state, drive).is_empty(), "that view may be decided");
     let mut this = coordinator();
@@ -237,23 +237,23 @@ fn a_sole_coordinator_ignores_only_the_heartbeats_of_a_reported_member() {
         msg.clone().try_into().unwrap()
     }
     let mut this = coordinator();
-    let ActorState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
+    let ActorState::Coordinator(state, _) = &mut this.state else { panic!("it has a store") };
     state.decided.coordinators.truncate(1);
     state.reports.insert(1.into(), Report::Silent { epoch: 1 });
     assert_eq!(ignored(&this.state, &heartbeat), [false; 2], "nothing is proposed");
-    let ActorState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
+    let ActorState::Coordinator(state, _) = &mut this.state else { panic!("it has a store") };
     state.reports.clear();
     this.hears(0, silent.clone());
     assert_eq!(
         [&heartbeat, &silent].map(|msg| ignored(&this.state, msg)),
         [[false, true], [false; 2]]
     );
-    let ActorState::Coordinator(state) = &this.state else { panic!("it has a store") };
+    let ActorState::Coordinator(state, _) = &this.state else { panic!("it has a store") };
     let mut others = [(); 3].map(|()| state.clone());
     others[0].decided.coordinators.push(9.into());
     others[1].reports.insert(0.into(), Report::Join);
     others[2].reports.clear();
-    for state in others.map(ActorState::Coordinator) {
+    for state in others.map(|it| ActorState::Coordinator(it, crate::chain::Links::at_level(1))) {
         assert_eq!(ignored(&state, &heartbeat), [false; 2]);
     }
 }

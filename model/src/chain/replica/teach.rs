@@ -11,7 +11,7 @@
 //!    ([`Message::Fetch`], [`Message::Rows`]), while they change. It also tells the tail how far it
 //!    has caught up ([`Message::Caught`]), and the tail answers with the rows that later entries
 //!    have touched ([`Message::Changes`]): rows as they are now, never operations. The tail retains
-//!    no entry that the learner has caught up with.
+//!    no entry that the learner has caught up with, and slows writes down for it (see `pace`).
 //! 3. When the learner says that its scan is done, the tail **hands over**, durably: the learner is
 //!    its successor from now on. New entries go to the learner as updates, after the entries that
 //!    are still retained; the learner commits them, replies and acknowledges, and the tail commits
@@ -56,9 +56,9 @@ use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::ops::{Bound, Range};
 
-/// Maximum bytes of changes that a learner may still lack when the tail hands over: 64 MiB, about
-/// one second of transfer. Under a steady load of large values, the learner might never get below a
-/// smaller limit.
+/// Maximum bytes of changes that a learner may still lack when a tail hands over that does not slow
+/// writes down: 64 MiB, about one second of transfer. Under a steady load of large values, the
+/// learner might never get below a smaller limit.
 const MAX_HANDOVER_BYTES: usize = 256 * PART_BYTES;
 
 /// Changes of over [`PART_BYTES`] take no entry that would bring them above 6 MiB, so that a peer
@@ -195,14 +195,18 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         reset_silence(state);
         let lacks = state.committed.saturating_sub(upto);
-        let hands_over = done
-            && !state.has_handed_over(id)
+        let awaits_handover = done && !state.has_handed_over(id);
+        let hands_over = awaits_handover
             && (!self.waits_for_head(state) || !self.keeps(Rule::DoubtEndsFirst))
             && lacks <= self.part_rows as u64
             && (lacks == 0 || self.is_backlog_small(state, upto + 1));
+        if awaits_handover && !hands_over && self.paces(state) {
+            self.pace(id, state.to_mut(), upto, out);
+        }
         if upto >= state.retained && self.exceeds_retention(state) || hands_over {
             let state = state.to_mut();
             if hands_over {
+                state.pace = None;
                 state.transfer = Some(Transfer::HandedOver);
                 state.store.put(Key::Transfer, Row::Transfer(Transfer::HandedOver));
             }
@@ -273,6 +277,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     fn is_backlog_small(&self, state: &State<S>, from: u64) -> bool {
         let (first, to) = (Key::Log(from), Key::Log(state.committed));
         let log = state.page(Bound::Included(&first), Bound::Included(&to), self.part_rows);
+        let max_bytes =
+            if self.paces(state) { self.changes_bytes_of(state) } else { MAX_HANDOVER_BYTES };
         let mut bytes = 0;
         let is_more = log.iter().map(|(_, row)| row.bytes()).sum::<usize>() > PART_BYTES
             && log.last().is_some_and(|(last, _)| *last != to);
@@ -280,7 +286,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             && log.iter().flat_map(|(_, row)| row.keys()).all(|key| {
                 let row = state.store.get(&Key::Data(key.clone()));
                 bytes += row.map_or(0, |row| row.bytes());
-                bytes <= MAX_HANDOVER_BYTES
+                bytes <= max_bytes
             })
     }
 
@@ -296,7 +302,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     ) {
         let (first, to) = (Key::Log(from), Key::Log(state.committed));
         let (first, to) = (Bound::Included(&first), Bound::Included(&to));
-        let log = state.page_within(first, to, self.part_rows, self.changes_bytes);
+        let max_bytes = self.changes_bytes_of(state);
+        let log = state.page_within(first, to, self.part_rows, max_bytes);
         if !self.keeps(Rule::RowsNotOperations) {
             return mutants::send_operations(state, learner, log, out);
         }
@@ -321,7 +328,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 break;
             }
             changes.push(touched);
-            if bytes > self.changes_bytes {
+            if bytes > max_bytes {
                 break;
             }
         }

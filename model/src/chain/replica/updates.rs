@@ -254,7 +254,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let term = state.progress.term;
         match self.successor(id, state) {
             Some(successor) => out.send(successor, Message::Durable(Durable { term, index: upto })),
-            None => self.commit_log(id, state, upto, out),
+            None => self.commit_durable(id, state, out),
         }
     }
 
@@ -264,7 +264,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Returns the highest index that is synced on every member from the head to this one.
-    fn durable(&self, state: &State<S>) -> u64 {
+    pub(super) fn durable(&self, state: &State<S>) -> u64 {
         let Progress { said, synced, claimed, .. } = state.progress;
         let own = if self.keeps(Rule::OwnSynced) { synced } else { said };
         own.min(claimed)

@@ -98,6 +98,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let state = state.to_mut();
         let was_member = state.view.chain.contains(&id);
+        let was_in_view = was_member || state.view.learner() == Some(id);
         let was_last = state.view.tail() == Some(id) && self.successor(id, state).is_none();
         let transfer = |view: &View| view.learner.filter(|_| view.tail() == Some(id));
         let goes_on = transfer(&view).is_some()
@@ -135,6 +136,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 _ => {
                     out.cancel_timer(Timer::Learn);
                     out.save(state.store.clone());
+                    if was_in_view {
+                        self.check_disk(id, state, out);
+                    }
                     self.heartbeat(id, state, out); // asks to join
                 }
             };
@@ -165,6 +169,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Ends the state transfer to a former learner: undoes the handover, and trims the retained
     /// log.
     fn end_transfer(&self, state: &mut State<S>) {
+        state.pace = None;
         if state.transfer == Some(Transfer::HandedOver) && self.keeps(Rule::HandoverEnds) {
             state.transfer = None;
             state.store.delete(&Key::Transfer);
@@ -205,8 +210,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         if is_out {
             out.broadcast(&coordinators, &ask);
-            let join = Message::Views(coordinator::Msg::Report(Report::Join));
-            return out.broadcast(&coordinators, &join);
+            return self.ask_to_join(id, state, out);
         }
         let n = if is_member {
             self.sweep(id, state, out);

@@ -116,7 +116,13 @@ macro_rules! same_variants {
                     Message::Join => belong(true),
                     Message::Leave => belong(false),
                     Message::Rebootstrap(epoch) => Decoded::Rebootstrap { epoch }.encode(),
-                    Message::ReadAhead(_) | Message::Level(_) => return Err(()),
+                    Message::ReadAhead(_)
+                    | Message::Level(_)
+                    | Message::Ping(_)
+                    | Message::Pong(_)
+                    | Message::Relay(_)
+                    | Message::DiskProbe
+                    | Message::JoinIfNeeded(_) => return Err(()),
                 })
             }
         }

@@ -1,11 +1,11 @@
 //! The released states of a chain's actors, and their conversions.
 
-use crate::chain::gateway::{self, RequestSlot};
+use crate::chain::gateway::{self, Reach, RequestSlot};
 use crate::chain::snapshot::has_committed_rows;
 use crate::chain::stores::of_coordinator;
 use crate::chain::{
-    ActorState, Cursor, Key, Lease, Progress, Replica, Report, RetainedLog, Row, ScriptState,
-    Transfer, View, Window, replica,
+    ActorState, Cursor, Key, Lease, Links, Progress, Replica, Report, RetainedLog, Row,
+    ScriptState, Transfer, View, Window, replica,
 };
 use crate::coordinator::CoordinatorState;
 use crate::kv::{self, Table, Value};
@@ -49,7 +49,7 @@ impl<S> ChainState<S> {
     }
 }
 
-/// A [`replica::State`] without its feature level.
+/// A [`replica::State`] without its feature level, and without what only higher levels use.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct ReplicaState<S> {
     /// The durable state. Invariant: equal to what was last saved, after every handler.
@@ -113,9 +113,10 @@ impl<S> From<ChainState<S>> for ActorState<S> {
             ChainState::Stopped => ActorState::Stopped,
             ChainState::Replica(it) => ActorState::Replica(it.into()),
             ChainState::Gateway(GatewayState { store, incarnation, view, lanes }) => {
-                ActorState::Gateway(gateway::State { store, incarnation, view, lanes })
+                let reach = Reach::at_level(1);
+                ActorState::Gateway(gateway::State { store, incarnation, view, lanes, reach })
             }
-            ChainState::Coordinator(it) => ActorState::Coordinator(it),
+            ChainState::Coordinator(it) => ActorState::Coordinator(it, Links::at_level(1)),
             ChainState::Script(it) => ActorState::Script(it),
         }
     }
@@ -126,10 +127,10 @@ impl<S> From<ActorState<S>> for ChainState<S> {
         match state {
             ActorState::Stopped => ChainState::Stopped,
             ActorState::Replica(it) => ChainState::Replica(it.into()),
-            ActorState::Gateway(gateway::State { store, incarnation, view, lanes }) => {
+            ActorState::Gateway(gateway::State { store, incarnation, view, lanes, .. }) => {
                 ChainState::Gateway(GatewayState { store, incarnation, view, lanes })
             }
-            ActorState::Coordinator(it) => ChainState::Coordinator(it),
+            ActorState::Coordinator(it, _) => ChainState::Coordinator(it),
             ActorState::Script(it) => ChainState::Script(it),
         }
     }
@@ -153,6 +154,8 @@ impl<S> From<ReplicaState<S>> for replica::State<S> {
             unheard: state.unheard,
             lease: state.lease,
             level: 1,
+            disk: replica::DiskCheck::default(),
+            pace: None,
         }
     }
 }
@@ -188,8 +191,11 @@ pub(in crate::compat) fn without_store<S>(state: &ChainState<S>) -> ActorState<(
             incarnation: it.incarnation,
             view: it.view.clone(),
             lanes: it.lanes.clone(),
+            reach: Reach::at_level(1),
         }),
-        ChainState::Coordinator(it) => ActorState::Coordinator(of_coordinator(it, Nested(()))),
+        ChainState::Coordinator(it) => {
+            ActorState::Coordinator(of_coordinator(it, Nested(())), Links::at_level(1))
+        }
         ChainState::Script(it) => ActorState::Script(it.clone()),
     }
 }
@@ -224,6 +230,8 @@ impl<S> ReplicaState<S> {
             unheard: self.unheard,
             lease: self.lease.clone(),
             level: 1,
+            disk: replica::DiskCheck::default(),
+            pace: None,
         }
     }
 }

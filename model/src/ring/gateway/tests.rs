@@ -485,3 +485,16 @@ fn a_refused_write_has_a_chosen_tombstone_accepted_again_where_tombstones_are_pu
     gateway.hears(CLIENT, invoke(Op::Delete));
     assert_eq!(promise(&mut gateway, Shown::Chosen, tombstone), [refused()]);
 }
+
+#[test]
+fn an_operation_that_keeps_losing_skips_ever_more_ballots() {
+    let mut gateway = doing(put());
+    refuse(&mut gateway);
+    let strides = [(); 14].map(|()| {
+        let before = ballot(&gateway).n;
+        retry(&mut gateway);
+        (ballot(&gateway).n - before) / STRIDE
+    });
+    assert_eq!(strides[..3], [1, 2, 4]);
+    assert_eq!(strides[11..], [2048, 4096, 4096]);
+}

@@ -168,7 +168,7 @@ fn a_ballot_that_has_begun_gets_three_round_trips() {
     assert_eq!(wait(&this.state), None);
     this.fires(drive);
     assert_eq!(wait(&this.state), Some(100));
-    let ActorState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
+    let ActorState::Coordinator(state, _) = &mut this.state else { panic!("it has a store") };
     state.accepted = state.proposal.take().map(|proposal| (proposal.ballot, view()));
     assert_eq!(wait(&this.state), Some(100));
 }

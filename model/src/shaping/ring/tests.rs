@@ -93,9 +93,30 @@ fn resends_and_backoff_follow_the_round_trip() {
     assert_eq!(this.until(&state, Timer::Forget, 80), None);
     assert!(!may_postpone_in_ring(Timer::Forget));
     let backoffs = [4, 5, 400].map(|round_trip| this.until(&state, Timer::Backoff(0), round_trip));
-    assert_eq!(backoffs, [None, Some(115), Some(1100)]);
-    this.passes(rivals_prepare(1), 40, 23);
-    assert_eq!(this.until(&state, Timer::Backoff(0), 40), Some(103));
+    assert_eq!(backoffs, [None, Some(109), Some(820)]);
+    assert_eq!(this.until(&state, Timer::Backoff(0), 1000), Some(1100));
+}
+
+/// Returns whether replica 0's refusal passes at once. The rival's ballot is `ahead` by so much.
+fn refusal_passes(this: &mut Tested, ahead: u64, [replica, rival]: [u64; 2], now: u64) -> bool {
+    let refuse = Refuse { id: id(), ballot: ballot(OWN, 7), promised: ballot(3, 7 + ahead) };
+    let sent = Envelope { src: 0.into(), dst: OWN.into(), msg: Box::new(Message::Refuse(refuse)) };
+    this.hold(&gateway(), sent, &[replica, replica, replica, rival], ms(now)).is_some()
+}
+
+#[test]
+fn a_refusal_waits_for_a_distant_rival_that_has_lost_before() {
+    let mut this = Tested::default();
+    assert!(refusal_passes(&mut this, STRIDE / 2 - 1, [10, 80], 0));
+    assert!(refusal_passes(&mut this, STRIDE, [10, 14], 0));
+    for (round_trips, now) in [([10, 70], 0), ([10, 2000], 1), ([10, 15], 2)] {
+        assert!(!refusal_passes(&mut this, STRIDE / 2, round_trips, now));
+    }
+    let released = [10, 89, 90, 1001].map(|now| this.releases(now));
+    let due = |time| Some(ms(time));
+    assert_eq!(released, [(true, due(90)), (false, due(90)), (true, due(1001)), (true, None)]);
+    let first = (0..2000).position(|_| refusal_passes(&mut this, STRIDE, [10, 80], 0));
+    assert_eq!(first, Some(1024));
 }
 
 #[test]

@@ -7,14 +7,15 @@ use crate::machine;
 use chainring_model::Without;
 use chainring_model::chain::{Gateway, Nested, Script, Timeouts, retained_bytes};
 use chainring_model::coordinator::{self, Coordinator};
-use chainring_model::internal::{READS_AHEAD, shaped};
+use chainring_model::internal::{PARTIAL_FAILURES, shaped};
 use chainring_model::shipped::{ChainActors, Feature};
 use chainring_model::store::Store;
 use stateright::actor::{Id, model_timeout};
 use std::time::Duration;
 
 impl Config {
-    /// Enables every production feature, and sets the numbers of coordinators and view changes.
+    /// Enables every production feature that a search can afford, and sets the numbers of
+    /// coordinators and view changes.
     pub(crate) fn shipped(self, coordinators: usize, views: u64) -> Self {
         let config = self.like_a_node().views(coordinators, views);
         Config { complaints: true, deadlines: true, features: Features::All, ..config }
@@ -29,6 +30,10 @@ impl Config {
     /// Returns whether this configuration disables a feature. `min-copies` and log retention are
     /// set by their own fields instead.
     fn switches_off(&self, feature: Feature) -> bool {
+        // Pings multiply the states beyond any search. The `partial-*` models have them instead.
+        if feature == Feature::PartialFailures {
+            return !self.is_unbounded;
+        }
         let is_like_a_node = self.features >= Features::LikeANode;
         let off = [
             (Feature::Deadlines, !self.deadlines),
@@ -62,7 +67,7 @@ impl Config {
         let actors = ChainActors::new(timeouts, copies, retained, mechanisms);
         let actors =
             if self.has_only_operations() { actors } else { actors.executing(machine::INTACT) };
-        let actors = shaped(actors, if self.is_upgraded { 1 } else { READS_AHEAD });
+        let actors = shaped(actors, if self.is_upgraded { 1 } else { PARTIAL_FAILURES });
         let off = Feature::OF_CHAIN.iter().copied();
         let off = off.filter(|feature| self.switches_off(*feature) && Some(*feature) != spared);
         off.fold(actors, ChainActors::without)

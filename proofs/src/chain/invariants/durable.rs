@@ -31,7 +31,7 @@ static IS_DURABLE: Remembered<Mind<ProofActor>, bool> =
 fn is_durable(id: Id, actor: &ActorState<ProofStore>, saved: Option<&ProofStore>) -> bool {
     match actor {
         ActorState::Gateway(gateway) => saved == Some(&gateway.store),
-        ActorState::Coordinator(coordinator) => {
+        ActorState::Coordinator(coordinator, _) => {
             let vote = coordinator.promised.map(|promised| {
                 let accepted = coordinator.accepted.clone();
                 Row::Views(coordinator::Row::Vote { promised, accepted })

@@ -20,7 +20,7 @@ pub fn passable<W: World>() -> Property<W> {
             })
         };
         W::system(state).states().all(|state| {
-            let ActorState::Coordinator(coordinator) = state else { return true };
+            let ActorState::Coordinator(coordinator, _) = state else { return true };
             let Some((_, view)) = &coordinator.accepted else { return true };
             let votes = copies().filter(|copies| coordinator.decided.keeps(view, *copies)).count();
             votes * 2 > copies().count()

@@ -109,7 +109,7 @@ pub(super) fn failures() -> Vec<Entry<Config>> {
         },
         Entry::new(
             "batch-shipped",
-            "three replicas with every feature of a node, and one coordinator",
+            "three replicas with every feature but partial failures, and one coordinator",
             Config::new(3, [reader(both)]).shipped(1, 1).suspects([0]).reached([HeadLost]),
         ),
     ]

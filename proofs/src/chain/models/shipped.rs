@@ -15,7 +15,7 @@ pub(super) fn models() -> Vec<Entry<Config>> {
         ),
         Entry::new(
             "chain-shipped",
-            "three replicas with every feature of a node, and one coordinator",
+            "three replicas with every feature but partial failures, and one coordinator",
             three().shipped(1, 1),
         ),
         Entry::new(

@@ -101,7 +101,7 @@ fn coordinator(
     Coordinator::init(&mut disk, view(count));
     let actor = Actor::Coordinator(build(1).coordinator(Vec::new(), None, 1));
     let mut state = steps::start(&actor, id, disk.0);
-    if let ActorState::Coordinator(state) = &mut state {
+    if let ActorState::Coordinator(state, _) = &mut state {
         let mut next = View { epoch: 2, learner: Some((3.into(), 2)), ..view(count) };
         next.chain.pop();
         let ballot = Ballot { round: 1, proposer: id.into() };

@@ -95,10 +95,12 @@ pub(super) fn check<S: Store<Key, Row>, M: Mechanisms>(
     let mut lanes = BTreeMap::<u32, Vec<&Message>>::new();
     for (_, msg) in call.sent() {
         match msg {
-            Message::Request(Request { id, .. }) | Message::Return(Return { id, .. }) => {
+            Message::Request(Request { id, .. })
+            | Message::Relay(Request { id, .. })
+            | Message::Return(Return { id, .. }) => {
                 lanes.entry(id.lane).or_default().push(msg);
             }
-            Message::Views(coordinator::Msg::Ask(_)) => {}
+            Message::Views(coordinator::Msg::Ask(_)) | Message::Ping(_) => {}
             _ if *msg == Message::Opened(Opened { incarnation }) => {}
             _ => return Err(steps.unsent(msg)),
         }
@@ -152,7 +154,9 @@ impl SlotCall<'_> {
         }
         for msg in &self.sent {
             match msg {
-                Message::Request(it) if (it.id, (&it.key, &it.op, it.reads)) == (id, operation) => {
+                Message::Request(it) | Message::Relay(it)
+                    if (it.id, (&it.key, &it.op, it.reads)) == (id, operation) =>
+                {
                     if !is_read {
                         let result = state.send_request(GATEWAY, request);
                         steps.of("slots").take_once("send_request", result)?;

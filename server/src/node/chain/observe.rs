@@ -55,6 +55,8 @@ pub(crate) struct Status {
     pub lease: bool,
     /// Whether the replica was told to leave the chain and no longer holds a read lease.
     pub is_leaving: bool,
+    /// Whether the replica stays out of its chain, because its disk is slow.
+    pub has_slow_disk: bool,
     /// The replica's state transfer phase while it is joining the chain.
     pub learning: Option<Learning>,
     /// Whether the replica's data has diverged from the other members' and its resync is
@@ -157,6 +159,12 @@ impl ObserverState {
             if since.is_some_and(|since| now.saturating_sub(since) >= LONG) {
                 *since = None;
                 let (replica, by) = (of.names([*replica]), of.names([*by]));
+                if replica == by {
+                    warn!(
+                        "{replica} stays out, because its links to several members are cut or lossy"
+                    );
+                    continue;
+                }
                 warn!(
                     "{replica} cannot rejoin, because {by} does not hear it: check the cluster \
                      file of {by}, and the network between them"
@@ -166,7 +174,19 @@ impl ObserverState {
     }
 }
 
+/// What the log and `status` say of a node that stays out of its chain.
+pub(super) const SLOW_DISK: &str = "stays out of its chain unless that lacks copies, because its \
+    disk takes longer to sync than the timeout `suspect`: mend the disk, or raise that timeout";
+
 impl Status {
+    /// Records whether a slow disk keeps the replica out, and logs when that begins.
+    fn note_disk(&mut self, is_slow: bool) {
+        if is_slow && !self.has_slow_disk {
+            warn!("this node {SLOW_DISK}");
+        }
+        self.has_slow_disk = is_slow;
+    }
+
     /// Tracks a resync, from when the replica diverges until it has all rows again.
     fn note_resync(&mut self, has_diverged: bool, is_whole: bool) {
         if has_diverged && !self.is_resyncing {
@@ -231,6 +251,7 @@ impl Observe for ChainProtocol {
                     status.lease = replica.lease.is_live();
                     // `is_leaving` reads the store, which a member with a lease can skip.
                     status.is_leaving = !status.lease && replica.is_leaving();
+                    status.note_disk(replica.has_slow_disk(step.id));
                     status.retained = replica.retained;
                     status.retained_bytes = replica.held.bytes as u64;
                     status.note_resync(has_diverged, learning.is_none());
@@ -240,7 +261,7 @@ impl Observe for ChainProtocol {
                     }
                 });
             }
-            ActorState::Coordinator(coordinator) => {
+            ActorState::Coordinator(coordinator, _) => {
                 notes.suspicions.observe(actor, step, &coordinator.suspects);
                 notes.waits(actor, step.now, &coordinator.unheard);
                 let unheard = coordinator.unheard.iter();
@@ -275,7 +296,11 @@ impl Observe for ChainProtocol {
     fn affects_status(msg: &Message) -> bool {
         !matches!(
             msg,
-            Message::Invoke(_) | Message::Request(_) | Message::Update(_) | Message::Reply(_)
+            Message::Invoke(_)
+                | Message::Request(_)
+                | Message::Relay(_)
+                | Message::Update(_)
+                | Message::Reply(_)
         )
     }
 }

@@ -76,6 +76,7 @@ impl Operate for ChainProtocol {
         audit::health(node, health);
         import::health(node, health);
         leave::health(node, health);
+        warnings::health(node, health);
     }
 
     async fn audit(node: Arc<Context<Self>>, link: AuditLink<Message>) -> u32 {
@@ -90,8 +91,8 @@ impl Operate for ChainProtocol {
     }
 
     async fn run_background(node: Arc<Context<Self>>) {
-        let replica = [node.node.replica()];
-        let levels = node.tell_level(Level::reads_pages_ahead, &replica, Message::Level);
+        let actors = Vec::from_iter(node.registry.actors().iter().map(|actor| actor.config.id));
+        let levels = node.tell_level(Level::reads_pages_ahead, &actors, Message::Level);
         tokio::join!(levels, warnings::run(&node));
     }
 }

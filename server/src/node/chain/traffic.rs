@@ -63,7 +63,7 @@ impl Traffic for ChainProtocol {
 
     fn written_values(msg: &chain::Message, each: &mut dyn FnMut(&Value)) {
         match msg {
-            chain::Message::Request(request) => {
+            chain::Message::Request(request) | chain::Message::Relay(request) => {
                 request.op.batch().into_iter().flat_map(|batch| &batch.runs).for_each(each);
             }
             chain::Message::Update(update) => {
@@ -76,11 +76,14 @@ impl Traffic for ChainProtocol {
 
     fn purpose(msg: &chain::Message) -> Purpose {
         match msg {
-            chain::Message::Request(_) => Purpose::Request,
+            chain::Message::Request(_) | chain::Message::Relay(_) => Purpose::Request,
             chain::Message::Fetch(_) | chain::Message::Caught(_) => Purpose::PageRequest,
             chain::Message::Rows(_) | chain::Message::Changes(_) => Purpose::Page,
             chain::Message::Update(_) => Purpose::Log,
-            chain::Message::Views(_) => Purpose::Urgent,
+            chain::Message::Views(_)
+            | chain::Message::Ping(_)
+            | chain::Message::Pong(_)
+            | chain::Message::JoinIfNeeded(_) => Purpose::Urgent,
             _ => Purpose::Other,
         }
     }
@@ -170,14 +173,20 @@ impl Traffic for ChainProtocol {
     }
 
     fn request(msg: &chain::Message) -> Option<RequestId> {
-        let chain::Message::Request(request) = msg else { return None };
+        let (chain::Message::Request(request) | chain::Message::Relay(request)) = msg else {
+            return None;
+        };
         let OpId { gateway, incarnation, lane, seq } = request.id;
         Some((gateway, u64::from(incarnation) << 32 | u64::from(lane), seq))
     }
 
     fn is_heartbeat(msg: &chain::Message) -> bool {
         use coordinator::Msg::{Heartbeat, Report as Reported};
-        matches!(msg, chain::Message::Views(Heartbeat(_) | Reported(Report::Join)))
+        matches!(
+            msg,
+            chain::Message::Views(Heartbeat(_) | Reported(Report::Join))
+                | chain::Message::JoinIfNeeded(_)
+        )
     }
 
     fn asks_for_lease(msg: &chain::Message) -> bool {

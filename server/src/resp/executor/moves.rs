@@ -37,6 +37,9 @@ const BACKLOG_BYTES: u64 = 1 << 20;
 /// So does a move that has copied each key once, and has not ended after this time.
 const CATCHING_UP: Duration = Duration::from_secs(5);
 
+/// How often the mover of such a move asks for the seal, although more than a page is left.
+const SEAL_INTERVAL: Duration = Duration::from_secs(2);
+
 /// The interval between two comparisons of the chains' functions.
 const COMPARISON: Duration = Duration::from_secs(2);
 
@@ -189,6 +192,9 @@ impl Executor {
     async fn move_keys(&self) {
         let (own, mut polled) = (self.node().own_chain(), self.0.chains.statuses.subscribe());
         let first_step = |all: &[Option<Status>]| mover::first_step(all.get(own)?.as_ref()?, all);
+        let mut copy = FirstCopy::default();
+        let mut asked = Instant::now();
+        let mut has_copied = false;
         while polled.changed().await.is_ok() {
             if !self.node().is_head() || polled.borrow().as_deref().and_then(first_step).is_none() {
                 continue;
@@ -205,7 +211,16 @@ impl Executor {
                 let Some(report) = self.step(chain, &step).await else { break };
                 is_idle =
                     report.page.as_ref().map_or(is_idle, |it| it.is_last && it.records.is_empty());
-                next = mover::next_step(plan, step, report);
+                has_copied |= matches!(step, Step::Apply(_));
+                let is_outrun = copy.is_outrun(&report.status) && asked.elapsed() > SEAL_INTERVAL;
+                next = match step {
+                    Step::Advance(number, at) if is_outrun && has_copied => {
+                        asked = Instant::now();
+                        has_copied = false;
+                        Some((chain, Step::Seal(number, at)))
+                    }
+                    _ => mover::next_step(plan, step, report),
+                };
             }
         }
     }
@@ -272,7 +287,7 @@ impl Executor {
                 )),
                 Role::Sending(_) if is_outrun && is_heard => warnings.push(format!(
                     "clients write faster than the move of {keys} to chain {target} copies, so it \
-                     cannot end: slow them down, or run `chainring chains cancel`"
+                     may not end: slow them down, or run `chainring chains cancel`"
                 )),
                 _ => {}
             }

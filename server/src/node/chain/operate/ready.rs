@@ -30,6 +30,7 @@ pub(super) fn unready(node: &Context<ChainProtocol>) -> Option<Unready> {
         false => view.enough(node.with_roster(|cluster| cluster.copies(node.node.chain))),
     };
     let has_members = view.chain.iter().filter(|id| answers(id)).count() >= needed;
-    (!has_members || !view.head().is_some_and(|head| answers(&head)))
-        .then_some(Unready::WithoutMembers)
+    let reaches_head = node.level.in_use().handles_partial_failures()
+        || view.head().is_some_and(|head| answers(&head));
+    (!has_members || !reaches_head).then_some(Unready::WithoutMembers)
 }

@@ -2,8 +2,10 @@
 //! timeouts that are too short.
 
 use crate::node::chain::ChainProtocol;
+use crate::node::chain::observe::SLOW_DISK;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
+use crate::status::NodeHealth;
 use chainring_model::chain::View;
 use stateright::actor::Id;
 use std::time::Duration;
@@ -153,6 +155,13 @@ impl Warnings {
                 suspect.as_millis()
             );
         }
+    }
+}
+
+/// Adds a warning to `health` if the node's slow disk keeps it out of its chain.
+pub(super) fn health(node: &Context<ChainProtocol>, health: &mut NodeHealth) {
+    if node.registry.with_role(Role::Replica).any(|it| it.status().has_slow_disk) {
+        health.warnings.push(format!("it {SLOW_DISK}"));
     }
 }
 

@@ -1,0 +1,104 @@
+//! Slows writes down until a learner has caught up.
+//!
+//! A learner that gets changes more slowly than clients write would never get near enough for a
+//! handover. So once it has all rows, the tail commits at most one entry for every two that the
+//! learner catches up with. It may first commit half as many as the learner lacks, so a fast
+//! learner delays nothing. Entries that wait are synced and uncommitted, as they are behind a slow
+//! disk.
+//!
+//! No write waits long, even if the learner stalls or gets its changes in slow, large messages. The
+//! tail then commits what has waited, starts over, and halves those messages.
+
+use super::{PART_BYTES, Replica, State};
+use crate::chain::wire::PARTIAL_FAILURES;
+use crate::chain::{Actor, Key, Row};
+use crate::mechanism::Mechanisms;
+use crate::rule::{Keeps, Rule};
+use crate::store::Store;
+use stateright::actor::{Id, Out};
+use std::time::Duration;
+
+/// How long entries wait at most, at the shortest heartbeat interval. One that comes later waits up
+/// to twice as long, which is still within a write's deadline.
+const MAX_WAIT: Duration = Duration::from_millis(1200);
+
+/// The limit on a tail's commits.
+#[derive(Clone, Debug, Hash, PartialEq)]
+pub(crate) struct Pace {
+    /// The index up to which the tail may commit.
+    limit: u64,
+    /// The index up to which the learner's progress has raised `limit`.
+    counted: u64,
+    /// The entries up to this index are being timed.
+    awaited: u64,
+    /// How long they have waited.
+    waited: Duration,
+    /// The soft limit on the bytes of one `Changes`.
+    changes_bytes: usize,
+}
+
+impl Pace {
+    /// Begins when the learner has the entries up to `upto`.
+    fn new(committed: u64, upto: u64, changes_bytes: usize) -> Self {
+        let limit = committed + committed.saturating_sub(upto) / 2;
+        Pace { limit, counted: upto, awaited: 0, waited: Duration::ZERO, changes_bytes }
+    }
+}
+
+impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
+    /// Returns whether this tail slows writes down for a learner that has all rows.
+    pub(super) fn paces(&self, state: &State<S>) -> bool {
+        state.level >= PARTIAL_FAILURES && self.keeps(Rule::WritesPaced)
+    }
+
+    /// Returns the soft limit on the bytes of the next `Changes`.
+    pub(super) fn changes_bytes_of(&self, state: &State<S>) -> usize {
+        state.pace.as_ref().map_or(self.changes_bytes, |pace| pace.changes_bytes)
+    }
+
+    /// Raises the limit when the learner has caught up with the entries up to `upto`.
+    pub(super) fn pace(&self, id: Id, state: &mut State<S>, upto: u64, out: &mut Out<Actor<S, M>>) {
+        let pace = state.pace.get_or_insert(Pace::new(state.committed, upto, self.changes_bytes));
+        let earned = upto.min(state.committed).saturating_sub(pace.counted) / 2;
+        if earned > 0 {
+            pace.limit += earned;
+            pace.counted += 2 * earned;
+            self.commit_durable(id, state, out);
+        }
+    }
+
+    /// Counts a heartbeat interval, and starts over if entries have waited for too long.
+    pub(super) fn keep_committing(&self, id: Id, state: &mut State<S>, out: &mut Out<Actor<S, M>>) {
+        let durable = self.durable(state);
+        let Some(pace) = &mut state.pace else { return };
+        if state.committed >= pace.awaited {
+            pace.awaited = durable;
+            pace.waited = Duration::ZERO;
+            return;
+        }
+        pace.waited += self.timeouts.views.heartbeat.start;
+        if pace.waited >= MAX_WAIT {
+            *pace = Pace::new(durable, pace.counted, PART_BYTES.max(pace.changes_bytes / 2));
+            self.commit_durable(id, state, out);
+        }
+    }
+
+    /// Commits the entries that all disks have, as far as the limit allows.
+    pub(super) fn commit_durable(&self, id: Id, state: &mut State<S>, out: &mut Out<Actor<S, M>>) {
+        let upto = self.durable(state).min(state.commit_limit());
+        if upto > state.committed || state.pace.is_none() {
+            self.commit_log(id, state, upto, out);
+        }
+    }
+}
+
+impl<S> State<S> {
+    /// Returns the index up to which a tail may commit. Entries in doubt never wait, since the
+    /// handover waits for them.
+    fn commit_limit(&self) -> u64 {
+        self.pace.as_ref().map_or(u64::MAX, |pace| pace.limit.max(self.doubt))
+    }
+}
+
+#[cfg(test)]
+mod tests;

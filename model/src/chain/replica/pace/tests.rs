@@ -1,0 +1,118 @@
+use crate::chain::replica::tests::*;
+use crate::chain::{Message, Term, Timer};
+
+const LEARNER: usize = 2;
+
+/// Returns a tail that has committed 8 entries since its learner began, and hands over at a lag of
+/// 1.
+fn tail(level: u32) -> Tested {
+    let view = view(5, &[0, 1], Some((LEARNER, 5)));
+    let mut tail = started(replica().parts(1).at_level(level), 1, view, []);
+    log(&mut tail, 8);
+    tail
+}
+
+/// Gives the tail the entries up to `last`, on all disks. Returns its commit index.
+fn log(tail: &mut Tested, last: u64) -> u64 {
+    (tail.knows().last() + 1..=last).for_each(|index| _ = tail.hears(0, update(TERM, index)));
+    tail.hears(0, durable(TERM, last));
+    tail.hears(1, synced(TERM, last));
+    tail.knows().committed
+}
+
+fn after_report(tail: &mut Tested, upto: u64) -> u64 {
+    tail.hears(LEARNER, caught(upto, true));
+    tail.knows().committed
+}
+
+fn after_intervals(tail: &mut Tested, intervals: u32) -> u64 {
+    (0..intervals).for_each(|_| _ = tail.fires(Timer::Heartbeat));
+    tail.knows().committed
+}
+
+#[test]
+fn only_a_learner_with_all_rows_slows_writes_down() {
+    for (level, done, committed) in [(4, true, 11), (4, false, 30), (3, true, 30)] {
+        let mut tail = tail(level);
+        tail.hears(LEARNER, caught(2, done));
+        assert_eq!(log(&mut tail, 30), committed);
+    }
+}
+
+#[test]
+fn one_entry_commits_for_every_two_that_the_learner_gets_until_the_handover() {
+    let mut tail = tail(4);
+    after_report(&mut tail, 0);
+    assert_eq!(log(&mut tail, 30), 12);
+    let committed = [1, 2, 5, 6, 12, 16, 20].map(|upto| after_report(&mut tail, upto));
+    assert_eq!(committed, [12, 13, 14, 15, 18, 20, 20]);
+    assert!(tail.knows().has_handed_over(1.into()) && tail.knows().pace.is_none());
+    assert_eq!(after_report(&mut tail, 18), 20);
+    assert_eq!(tail.knows().pace, None);
+}
+
+#[test]
+fn entries_wait_for_at_most_thirty_intervals_whatever_the_learner_gets() {
+    let mut tail = tail(4);
+    after_report(&mut tail, 0);
+    log(&mut tail, 13);
+    assert_eq!(after_intervals(&mut tail, 20), 12);
+    assert_eq!(after_report(&mut tail, 2), 13);
+    log(&mut tail, 30);
+    assert_eq!(after_intervals(&mut tail, 30), 13);
+    assert_eq!(after_report(&mut tail, 4), 14);
+    assert_eq!(after_intervals(&mut tail, 1), 30);
+    assert_eq!(log(&mut tail, 50), 43);
+    assert_eq!([30, 1].map(|it| after_intervals(&mut tail, it)), [43, 50]);
+}
+
+#[test]
+fn entries_in_doubt_do_not_wait() {
+    let view = view(5, &[0, 1], Some((LEARNER, 5)));
+    let mut tail = started(replica().parts(1).at_level(4), 1, view, history(0, 1..=3));
+    after_report(&mut tail, 0);
+    let term = Term { last: 3, ..TERM };
+    (1..=3).for_each(|index| _ = tail.hears(0, update(term, index)));
+    tail.hears(0, update(term, 4));
+    tail.hears(0, durable(term, 4));
+    tail.hears(1, synced(term, 4));
+    assert_eq!(tail.knows().committed, 3);
+}
+
+#[test]
+fn each_long_wait_halves_the_messages_down_to_a_page() {
+    let replica = replica().parts(1).changes_bytes(1 << 20).at_level(4);
+    let mut tail = started(replica.clone(), 1, view(5, &[0, 1], Some((LEARNER, 5))), []);
+    log(&mut tail, 2);
+    after_report(&mut tail, 0);
+    let sizes = [10, 20, 40].map(|last| {
+        log(&mut tail, last);
+        after_intervals(&mut tail, 31);
+        replica.changes_bytes_of(tail.knows()) >> 10
+    });
+    assert_eq!(sizes, [512, 256, 256]);
+}
+
+#[test]
+fn a_held_entry_is_not_acknowledged_and_commits_without_the_learner() {
+    let mut tail = tail(4);
+    after_report(&mut tail, 0);
+    log(&mut tail, 13);
+    tail.hears(0, update(TERM, 14));
+    tail.hears(0, durable(TERM, 14));
+    assert_eq!(tail.hears(1, synced(TERM, 14)), []);
+    tail.installs(view(6, &[0, 1], None));
+    assert_eq!(tail.knows().pace, None);
+}
+
+#[test]
+fn a_tail_that_slows_writes_down_hands_over_a_backlog_of_one_message() {
+    for (level, bytes, hands_over) in [(4, 900, true), (4, 1100, false), (3, 1100, true)] {
+        let view = view(5, &[1], Some((LEARNER, 5)));
+        let mut tail = started(replica().changes_bytes(1000).at_level(level), 1, view, []);
+        tail.writes(long_entry(1, bytes));
+        let sent = tail.hears(LEARNER, caught(0, true));
+        assert!(sent.iter().any(|(_, msg)| matches!(msg, Message::Changes(_))));
+        assert_eq!(tail.knows().has_handed_over(1.into()), hands_over);
+    }
+}
