@@ -60,6 +60,8 @@ fn a_node_that_missed_writes_gets_them_without_any_read() {
     write("old").expect("all nodes are there");
     cluster.kill(2);
     write("new").expect("two of three are there");
+    // The gateway's node may still have those writes in its queue for the dead node.
+    cluster.restart(0);
     cluster.restart(2);
     let mut report = Value::Null;
     eventually("the node has compared everything, and lacks nothing", || {
