@@ -7,3 +7,4 @@ pub use crate::answer::refusal;
 pub use crate::entry::execute_limited;
 pub use crate::import_state::plan::position::{imported_offset, loading_place};
 pub use crate::move_limits::MoveLimits;
+pub use crate::moves::outrun::next_mover_step;

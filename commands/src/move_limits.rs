@@ -18,6 +18,11 @@ pub struct MoveLimits {
     pub page_bytes: usize,
     /// The same for the work that it has cost.
     pub page_work: usize,
+    /// The time after which a move no longer waits for its rest to fit one page, in ms. Clients may
+    /// keep replacing more than that.
+    pub patience_ms: u64,
+    /// The most pages that may then follow the seal. Each takes a round trip, while clients wait.
+    pub late_pages: usize,
 }
 
 impl MoveLimits {
@@ -30,5 +35,7 @@ impl MoveLimits {
         backlog_bytes: 256 << 20,
         page_bytes: 256 << 10,
         page_work: 10_000,
+        patience_ms: 10_000,
+        late_pages: 32,
     };
 }

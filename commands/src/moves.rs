@@ -8,6 +8,7 @@
 
 mod later;
 pub(crate) mod notes;
+pub(crate) mod outrun;
 mod page;
 mod source;
 mod splits;

@@ -7,18 +7,12 @@ use crate::context::Context;
 use crate::error::Result;
 use crate::invoke::undoing;
 use crate::layout::{MainRow, Object, PLAIN_KEY_BYTES, main_key, object_prefix};
+use crate::move_limits::MoveLimits;
 use crate::move_state::{Counts, Mode, Outcome, Plan, Position, Progress, Role, Walk};
 use crate::rows::{Row, Table};
 
 /// The most examples of split commands that are kept.
 const EXAMPLES: usize = 8;
-
-/// The time after which a move no longer waits for its rest to fit one page, in ms. Clients may
-/// keep replacing more than that.
-const PATIENCE_MS: u64 = 10_000;
-
-/// The most pages that may then follow the seal. Each takes a round trip, while clients wait.
-const LATE_PAGES: usize = 32;
 
 /// Begins a move. A number is used once, because pages of an old move may still be under way.
 pub(super) fn begin(
@@ -95,11 +89,12 @@ fn is_rest_small(
     plan: &Plan,
     from: &Position,
 ) -> Result<bool> {
+    let MoveLimits { patience_ms, late_pages, .. } = *context.move_limits;
     let age = context.clock().zip(chain.progress.began).map(|(now, began)| now.abs_diff(began));
     let is_late =
-        age > Some(PATIENCE_MS + u64::from(plan.watch_ms)) && chain.progress.walk.is_done();
+        age >= Some(patience_ms + u64::from(plan.watch_ms)) && chain.progress.walk.is_done();
     let mut from = from.clone();
-    for _ in 0..if is_late { LATE_PAGES } else { 1 } {
+    for _ in 0..if is_late { late_pages } else { 1 } {
         match page::read(context, chain, plan.number(), &from)? {
             Some(page) if !page.is_last => from = page.to,
             last => return Ok(last.is_some()),

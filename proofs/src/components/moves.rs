@@ -19,7 +19,9 @@ use cases::{COLLECTIONS, COUNTERS, EXPIRING, KEYS, SPLITS, STRING, SWEPT, TWO_MO
 use chain::Run;
 use chainring_commands::internal::MoveLimits;
 use chainring_commands::move_state::Outcome::{self, Cancelled, Moved};
-use setup::{Case, Event, Move, Rule, SHORT_BACKLOG, SMALL_NOTES, SMALL_PAGES, SMALLEST, Setup};
+use setup::{
+    Case, Event, Move, OUTRUN, Rule, SHORT_BACKLOG, SMALL_NOTES, SMALL_PAGES, SMALLEST, Setup,
+};
 use stateright::{Model, Property};
 use std::collections::HashSet;
 use std::sync::{Mutex, PoisonError};
@@ -34,7 +36,7 @@ const REASON: &str = "a move ends as its mode and its faults demand";
 const ENDS: &str = "movers end the move, and leave nothing of it";
 const REFINES: &str = "each step of a chain is one of `moves`";
 
-const EACH_LIMIT: &[MoveLimits] = &[MoveLimits::NODE, SMALL_PAGES, SMALL_NOTES, SMALLEST];
+const EACH_LIMIT: &[MoveLimits] = &[MoveLimits::NODE, SMALL_PAGES, SMALL_NOTES, SMALLEST, OUTRUN];
 
 /// Returns the models with their mutants.
 pub(super) fn systems() -> Vec<System> {
@@ -104,7 +106,7 @@ fn of_values() -> Vec<System> {
         system(
             "move-keys",
             "2 chains, up to 6 strings in 2 databases or with long names, and 1 move; 1 run of \
-             commands; pages, notes and slices of one item or of all",
+             commands; pages, notes and slices of one item or of all; the seal may come early",
             Setup { cases: &KEYS, ..limited },
             &[],
         ),

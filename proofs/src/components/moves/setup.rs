@@ -155,9 +155,14 @@ impl Move {
     }
 }
 
-/// Limits with which a page has one row, while a note has many items. A source seals by the limits
-/// of a node here, so that several pages follow the seal.
-pub(super) const SMALL_PAGES: MoveLimits = MoveLimits { page_bytes: 1, ..MoveLimits::NODE };
+/// Limits with which a page has one row, while a note has many items. A source has no patience
+/// here, so that several pages follow the seal.
+pub(super) const SMALL_PAGES: MoveLimits =
+    MoveLimits { page_bytes: 1, patience_ms: 0, ..MoveLimits::NODE };
+
+/// The same, but at most two pages follow the seal. The movers then take their move to be outrun,
+/// and ask for the seal after each page.
+pub(super) const OUTRUN: MoveLimits = MoveLimits { late_pages: 2, ..SMALL_PAGES };
 
 /// Limits with which each step takes one key, one note or one row, and the walk waits for them.
 pub(super) const SMALLEST: MoveLimits = MoveLimits {

@@ -8,6 +8,7 @@ mod check;
 use super::{Executor, RunOptions};
 use crate::mutex::lock;
 use crate::resp::backend::encoded;
+use chainring_commands::internal::next_mover_step;
 use chainring_commands::move_state::step::{Report, Step};
 use chainring_commands::move_state::{Role, Status};
 use chainring_commands::{Answer, Answers, mover};
@@ -194,7 +195,7 @@ impl Executor {
         let first_step = |all: &[Option<Status>]| mover::first_step(all.get(own)?.as_ref()?, all);
         let mut copy = FirstCopy::default();
         let mut asked = Instant::now();
-        let mut has_copied = false;
+        let mut is_outrun = false;
         while polled.changed().await.is_ok() {
             if !self.node().is_head() || polled.borrow().as_deref().and_then(first_step).is_none() {
                 continue;
@@ -211,16 +212,14 @@ impl Executor {
                 let Some(report) = self.step(chain, &step).await else { break };
                 is_idle =
                     report.page.as_ref().map_or(is_idle, |it| it.is_last && it.records.is_empty());
-                has_copied |= matches!(step, Step::Apply(_));
-                let is_outrun = copy.is_outrun(&report.status) && asked.elapsed() > SEAL_INTERVAL;
-                next = match step {
-                    Step::Advance(number, at) if is_outrun && has_copied => {
-                        asked = Instant::now();
-                        has_copied = false;
-                        Some((chain, Step::Seal(number, at)))
-                    }
-                    _ => mover::next_step(plan, step, report),
-                };
+                if plan.is_some_and(|it| it.source == chain) {
+                    is_outrun = copy.is_outrun(&report.status);
+                }
+                let is_due = is_outrun && asked.elapsed() > SEAL_INTERVAL;
+                next = next_mover_step(plan, step, report, is_due);
+                if matches!(next, Some((_, Step::Seal(..)))) {
+                    asked = Instant::now();
+                }
             }
         }
     }

@@ -4,11 +4,11 @@ use super::clients::is_for_each_chain;
 use super::{Message, Mover, World};
 use crate::checker::intern::Interned;
 use crate::components::moves::chain::{Chain, Fault, Run, is_refused, report};
-use crate::components::moves::setup::{Rule, SMALL_PAGES, Setup};
-use chainring_commands::internal::MoveLimits;
+use crate::components::moves::setup::{OUTRUN, Rule, Setup};
+use chainring_commands::internal::next_mover_step;
 use chainring_commands::move_state::Status;
 use chainring_commands::move_state::step::{Report, Step};
-use chainring_commands::mover::{Request, first_step, next_step};
+use chainring_commands::mover::{Request, first_step};
 
 impl World {
     pub(super) fn ask_others(&mut self, at: usize, do_answer: bool) {
@@ -35,7 +35,8 @@ impl World {
         let report = self.deliver(setup, run, sent)?;
         let spec = self.spec.as_ref().filter(|_| report.page.is_some());
         let through = spec.map_or(0, |spec| spec.end(sent.chain as u32));
-        let next = next_step(plan.as_deref(), Step::clone(&sent.step), report);
+        let is_outrun = self.limits(setup) == OUTRUN;
+        let next = next_mover_step(plan.as_deref(), Step::clone(&sent.step), report, is_outrun);
         let waits = |request| Mover::Waits(Message::new(request, through), plan);
         self.movers[at] = next.map_or(Mover::Idle, waits);
         Some(())
@@ -51,9 +52,6 @@ impl World {
         let Message { chain: at, step, through } = message;
         let before = self.chains[at];
         let mut conditions = self.conditions(setup, at);
-        if matches!(*step, Step::Seal(..)) && conditions.limits == SMALL_PAGES {
-            conditions.limits = MoveLimits::NODE;
-        }
         let step = break_step(setup.lacks, step, &before, &mut conditions.fault);
         let (to_run, to_step) = self.chains[at].run_after(run, Run::Step(step), conditions);
         if let Some(run) = run {
