@@ -95,10 +95,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.send(id, Message::DiskProbe);
     }
 
-    /// Returns the number of heartbeat intervals after which a sync would get a member suspected.
+    /// Returns the number of heartbeat intervals after which a sync may get a member suspected.
     fn slow_sync(&self) -> u32 {
         let coordinator::Timeouts { suspect, heartbeat, .. } = &self.timeouts.views;
-        suspect.start.div_duration_f32(heartbeat.start) as u32
+        suspect.start.div_duration_f32(heartbeat.end) as u32
     }
 }
 

@@ -16,11 +16,11 @@ use crate::mechanism::Mechanisms;
 use crate::rule::{Keeps, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
+use std::collections::VecDeque;
 use std::time::Duration;
 
-/// How long entries wait at most, at the shortest heartbeat interval. One that comes later waits up
-/// to twice as long, which is still within a write's deadline.
-const MAX_WAIT: Duration = Duration::from_millis(1200);
+/// How long an entry waits at most, unless the deadline of writes is shorter than usual.
+const MAX_WAIT: Duration = Duration::from_millis(1500);
 
 /// The limit on a tail's commits.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -29,10 +29,9 @@ pub(crate) struct Pace {
     limit: u64,
     /// The index up to which the learner's progress has raised `limit`.
     counted: u64,
-    /// The entries up to this index are being timed.
-    awaited: u64,
-    /// How long they have waited.
-    waited: Duration,
+    /// The newest entry of each heartbeat interval that still waits, and the longest time for which
+    /// those of that interval can have waited. The oldest come first.
+    waiting: VecDeque<(u64, Duration)>,
     /// The soft limit on the bytes of one `Changes`.
     changes_bytes: usize,
 }
@@ -41,7 +40,7 @@ impl Pace {
     /// Begins when the learner has the entries up to `upto`.
     fn new(committed: u64, upto: u64, changes_bytes: usize) -> Self {
         let limit = committed + committed.saturating_sub(upto) / 2;
-        Pace { limit, counted: upto, awaited: 0, waited: Duration::ZERO, changes_bytes }
+        Pace { limit, counted: upto, waiting: VecDeque::new(), changes_bytes }
     }
 }
 
@@ -71,13 +70,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn keep_committing(&self, id: Id, state: &mut State<S>, out: &mut Out<Actor<S, M>>) {
         let durable = self.durable(state);
         let Some(pace) = &mut state.pace else { return };
-        if state.committed >= pace.awaited {
-            pace.awaited = durable;
-            pace.waited = Duration::ZERO;
-            return;
-        }
-        pace.waited += self.timeouts.views.heartbeat.start;
-        if pace.waited >= MAX_WAIT {
+        let newest = pace.waiting.back().map_or(0, |(index, _)| *index);
+        pace.waiting.extend((durable > newest).then_some((durable, Duration::ZERO)));
+        pace.waiting.retain(|(index, _)| *index > state.committed);
+        let interval = self.timeouts.views.heartbeat.end;
+        pace.waiting.iter_mut().for_each(|(_, waited)| *waited += interval);
+        let max_wait = self.timeouts.deadline.map_or(MAX_WAIT, |it| MAX_WAIT.min(it * 3 / 5));
+        if pace.waiting.front().is_some_and(|(_, waited)| *waited >= max_wait) {
             *pace = Pace::new(durable, pace.counted, PART_BYTES.max(pace.changes_bytes / 2));
             self.commit_durable(id, state, out);
         }

@@ -213,7 +213,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             state.trim(upto, self.retain_bytes, self.part_rows);
             out.save(state.store.clone());
             if hands_over && !state.window.is_empty() {
-                self.resend(src, state, 0, out);
+                self.send_entries(src, state, state.window.from(0), out);
                 out.set_timer(Timer::Resend, self.timeouts.resend.clone());
             }
         }

@@ -412,8 +412,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Resends a limited number of this term's entries from `next` on, followed by a `Durable` with
-    /// the synced index.
+    /// Resends a limited number of this term's entries from `next` on.
     pub(super) fn resend(
         &self,
         successor: Id,
@@ -421,17 +420,29 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         next: u64,
         out: &mut Out<Actor<S, M>>,
     ) {
+        let mut bytes = 0;
+        let entries = state.window.from(next).take(RESEND_ENTRIES).take_while(|(_, entry)| {
+            let has_room = bytes <= RESEND_BYTES;
+            bytes += entry.bytes();
+            has_room
+        });
+        self.send_entries(successor, state, entries, out);
+    }
+
+    /// Sends those of these entries that are of this term, followed by a `Durable` with the synced
+    /// index.
+    pub(super) fn send_entries<'a>(
+        &self,
+        successor: Id,
+        state: &State<S>,
+        entries: impl Iterator<Item = (u64, &'a Entry)>,
+        out: &mut Out<Actor<S, M>>,
+    ) {
         let Progress { term, said, .. } = state.progress;
         if term.epoch != state.view.epoch {
             return; // the head of this epoch has sent nothing yet
         }
-        let mut bytes = 0;
-        let entries = state.window.from(next).take_while(|(index, _)| *index <= said);
-        for (index, entry) in entries.take(RESEND_ENTRIES) {
-            if bytes > RESEND_BYTES {
-                break;
-            }
-            bytes += entry.bytes();
+        for (index, entry) in entries.take_while(|(index, _)| *index <= said) {
             let entry = entry.clone();
             out.send(successor, Message::Update(Update { term, index, entry }));
         }

@@ -13,7 +13,7 @@ const REMOVED: usize = 2;
 const COORDINATOR: usize = 3;
 
 /// The number of intervals that a slow sync takes at least. A fast one takes fewer than `FAST`.
-const SLOW: u32 = 7;
+const SLOW: u32 = 5;
 const FAST: u32 = 4;
 
 const OUT: &str = "a replica with a slow disk joins only a chain that lacks copies";

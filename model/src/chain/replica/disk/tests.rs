@@ -53,7 +53,7 @@ fn a_replica_joins_after_ten_syncs_within_the_suspicion_timeout() {
         this.disk = None;
         assert_eq!(this.hears(OWN, Message::DiskProbe), [PROBE]);
         assert!(this.disk.is_some(), "the probe waits for a save");
-        assert!((0..6).all(|_| !asks_to_join(&mut this) && !is_slow(&this)));
+        assert!((0..4).all(|_| !asks_to_join(&mut this) && !is_slow(&this)));
     }
     assert_eq!(this.hears(OWN, Message::DiskProbe), []);
     assert!(asks_to_join(&mut this) && this.ignores(OWN, Message::DiskProbe));
@@ -63,7 +63,7 @@ fn a_replica_joins_after_ten_syncs_within_the_suspicion_timeout() {
 fn after_a_slow_sync_the_disk_rests_and_the_count_starts_again() {
     let mut this = checking();
     this.hears(OWN, Message::DiskProbe);
-    assert!((0..7).all(|_| !asks_to_join(&mut this)) && is_slow(&this));
+    assert!((0..5).all(|_| !asks_to_join(&mut this)) && is_slow(&this));
     asks_to_join(&mut this);
     assert_eq!(this.hears(OWN, Message::DiskProbe), []);
     let rest = (0..100).position(|_| this.fires(Timer::Heartbeat).contains(&PROBE));
@@ -77,7 +77,7 @@ fn after_a_slow_sync_the_disk_rests_and_the_count_starts_again() {
 #[test]
 fn a_slow_replica_that_is_admitted_is_not_reported_and_keeps_one_probe() {
     let mut this = checking();
-    (0..7).for_each(|_| _ = asks_to_join(&mut this));
+    (0..5).for_each(|_| _ = asks_to_join(&mut this));
     for next in [view(7, &[0], Some((OWN, 7))), view(8, &[0, OWN], None)] {
         this.installs(next);
         assert!(!is_slow(&this));

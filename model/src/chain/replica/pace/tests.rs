@@ -1,5 +1,6 @@
 use crate::chain::replica::tests::*;
 use crate::chain::{Message, Term, Timer};
+use std::time::Duration;
 
 const LEARNER: usize = 2;
 
@@ -52,18 +53,40 @@ fn one_entry_commits_for_every_two_that_the_learner_gets_until_the_handover() {
 }
 
 #[test]
-fn entries_wait_for_at_most_thirty_intervals_whatever_the_learner_gets() {
+fn each_entry_waits_for_at_most_25_intervals_whatever_the_learner_gets() {
     let mut tail = tail(4);
     after_report(&mut tail, 0);
     log(&mut tail, 13);
-    assert_eq!(after_intervals(&mut tail, 20), 12);
-    assert_eq!(after_report(&mut tail, 2), 13);
+    assert_eq!(after_intervals(&mut tail, 1), 12);
     log(&mut tail, 30);
-    assert_eq!(after_intervals(&mut tail, 30), 13);
-    assert_eq!(after_report(&mut tail, 4), 14);
-    assert_eq!(after_intervals(&mut tail, 1), 30);
-    assert_eq!(log(&mut tail, 50), 43);
-    assert_eq!([30, 1].map(|it| after_intervals(&mut tail, it)), [43, 50]);
+    assert_eq!(after_intervals(&mut tail, 23), 12);
+    assert_eq!(tail.knows().pace.as_ref().unwrap().waiting.len(), 2);
+    assert_eq!(after_report(&mut tail, 2), 13);
+    assert_eq!([1, 1].map(|it| after_intervals(&mut tail, it)), [13, 30]);
+    assert_eq!(after_intervals(&mut tail, 30), 30);
+    assert_eq!(log(&mut tail, 50), 44);
+    assert_eq!([24, 1].map(|it| after_intervals(&mut tail, it)), [44, 50]);
+}
+
+#[test]
+fn a_short_deadline_shortens_the_wait() {
+    let mut replica = replica().parts(1).at_level(4);
+    replica.timeouts.deadline = Some(Duration::from_millis(500));
+    let mut tail = started(replica, 1, view(5, &[0, 1], Some((LEARNER, 5))), []);
+    log(&mut tail, 2);
+    after_report(&mut tail, 0);
+    log(&mut tail, 9);
+    assert_eq!([4, 1].map(|it| after_intervals(&mut tail, it)), [3, 9]);
+}
+
+#[test]
+fn at_the_handover_the_learner_gets_all_entries_that_have_waited() {
+    let mut tail = tail(4);
+    after_report(&mut tail, 6);
+    assert_eq!(log(&mut tail, 2000), 9);
+    let sent = tail.hears(LEARNER, caught(9, true));
+    let updates = sent.iter().filter(|(_, msg)| matches!(msg, Message::Update(_)));
+    assert_eq!(updates.count() as u64, 2000 - 9);
 }
 
 #[test]
