@@ -125,14 +125,14 @@ impl NodeOfChain {
         let mut said = Vec::new();
         said.extend(self.resp.as_ref().map(|resp| format!("serves {resp}")));
         if let Some(replica) = &self.replica {
-            said.extend(replica.says(self.role, epoch));
+            said.extend(replica.says(self.node, self.role, epoch));
         }
         said.join(", ")
     }
 }
 
 impl Replica {
-    fn says(&self, role: Role, epoch: u64) -> Vec<String> {
+    fn says(&self, node: Option<u32>, role: Role, epoch: u64) -> Vec<String> {
         let mut said = Vec::new();
         if role.is_member() {
             said.extend(self.lease.map(|lease| if lease { "has a lease" } else { "has no lease" }));
@@ -157,7 +157,9 @@ impl Replica {
         if self.wants_to_join {
             said.push("wants to join".to_string());
         }
-        if !self.unheard_by.is_empty() {
+        if node.is_some_and(|own| self.unheard_by.contains(&own)) {
+            said.push("stays out while its links to several members are cut or lossy".to_string());
+        } else if !self.unheard_by.is_empty() {
             let by: Vec<_> = self.unheard_by.iter().map(u32::to_string).collect();
             said.push(format!(
                 "not heard by node {} (check that node's cluster file, and the network)",
