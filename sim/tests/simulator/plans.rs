@@ -103,15 +103,27 @@ fn views_that_keep_changing_are_found() {
 #[ignore = "needs the simulator and CHAINRING: run `.ci/sim`"]
 fn unmet_expectations_are_found() {
     let steps = "1s expect members a,b,c for 3s\n1s expect same-view for 3s\n\
-        1s expect no-command for 3s\n2s a$ leave id(c)\n4s kill b for 2s\n\
-        4.5s expect serves b for 1s";
+        2s a$ leave id(c)\n4s kill b for 2s\n4.5s expect serves b for 1s";
     let findings = [
         "settles: the members are not",
         "settles: the view changes",
         "settles: a node does not serve",
-        "commands: a command is still",
     ];
     assert_finds("expect", steps, "", &findings);
+    let steps = "1s a$ leave 9\n1.001s expect done\n3s expect done\n3s expect members a,d for 1s";
+    let findings = [
+        "settles: a command is still running",
+        "settles: a command has failed",
+        "settles: a host has no node",
+    ];
+    assert_finds("done", steps, "[ $1 = leave ] && sleep 1", &findings);
+}
+
+#[test]
+#[ignore = "needs the simulator and CHAINRING: run `.ci/sim`"]
+fn a_hot_key_without_a_calm_time_proves_nothing() {
+    let steps = "hot-key\n0s cut a b,c\n0s cut b c";
+    assert_finds("loads", steps, "", &["resumes: the hot key cannot be judged"]);
 }
 
 #[test]

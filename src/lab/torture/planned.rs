@@ -2,7 +2,6 @@
 //! then repairs the cluster as the manual says, and judges the run. `sim/plans.md` describes it.
 
 mod commands;
-mod expect;
 mod faults;
 mod files;
 mod functions;
@@ -26,7 +25,7 @@ use crate::cli::common::claims::{Claims, Evidence};
 use chainring::config::Protocol;
 use hosts::Host;
 use plan::{Action, Plan, Step};
-use record::Judge;
+use record::{Judge, Span};
 use site::{Programs, Site};
 use std::path::Path;
 use std::process::ExitCode;
@@ -101,7 +100,7 @@ fn perform<'scope>(
         done.map_err(|why| format!("{}, {why}", file.display()))?;
     }
     site.sleep_until(end);
-    site.record().is_repairing = true;
+    site.record().plan_ended = Some(site.now());
     repair::repair(site)?;
     shared.stop.store(true, Relaxed);
     clients.join().map_err(|_| "a client has panicked")??;
@@ -119,7 +118,8 @@ fn take(site: &Site<'_>, step: &Step, began: Duration, end: Duration) -> Result<
         Action::Maintenance(task) => faults::perform(site, task, &step.text),
         Action::Command(command) => commands::operate(site, command).map(drop),
         Action::Expect(expectation, lasts) => {
-            expect::check(site, expectation, *lasts);
+            let span = Span { began: began + step.at, ended: began + step.at + *lasts };
+            site.record().expectations.push((expectation.clone(), span));
             Ok(())
         }
     };
@@ -141,10 +141,13 @@ fn run_clients(site: &Site<'_>, shared: &Shared) -> Result<(), String> {
             scope.spawn(|| plain::run(site, Session::new(shared, 200)));
         }
         if let Some(values) = plan.values {
-            scope.spawn(move || loads::replace_values(site, Session::new(shared, 400), values));
+            for client in 0..values.clients {
+                let session = Session::new(shared, 400 + client as u64);
+                scope.spawn(move || loads::replace_values(site, session, values, client));
+            }
         }
         for host in plan.hosts.iter().filter(|_| plan.has_hot_key) {
-            scope.spawn(|| loads::write_hot_key(site, shared, *host));
+            scope.spawn(|| loads::write_hot_key(site, *host));
         }
         if plan.loads_functions {
             scope.spawn(|| functions::run(site, [300, 301].map(|it| Session::new(shared, it))));

@@ -1,6 +1,7 @@
 //! The judges that need the record of a whole run.
 
 mod effects;
+mod expectations;
 mod service;
 
 use super::record::{Judge, Record, Span, Target, View};
@@ -19,23 +20,15 @@ const LATE_VIEWS: u64 = 6;
 pub fn judge(record: &mut Record) {
     let checks = [
         (Judge::Resumes, service::resumes(record)),
+        (Judge::Resumes, service::hot_key_writers_take_turns(record)),
         (Judge::Healthy, service::is_healthy_only_if_serving(record)),
         (Judge::Commands, effects::of_commands(record)),
-        (Judge::Commands, commands_end_in_time(record)),
+        (Judge::Settles, expectations::of_plan(record)),
         (Judge::Settles, views_stop_changing(record)),
     ];
     for (judge, checks) in checks {
         checks.into_iter().for_each(|finding| record.check(judge, finding));
     }
-}
-
-/// Checks the times at which the plan expects no command to run.
-fn commands_end_in_time(record: &Record) -> Vec<Option<String>> {
-    let check = |span: &Span| {
-        let late = record.commands.iter().find(|command| command.span.overlaps(*span))?;
-        Some(format!("a command is still running: {late}"))
-    };
-    record.without_commands.iter().map(check).collect()
 }
 
 /// Checks each calm time: one with no command, and no fault but stopped nodes and wrong clocks.

@@ -1,22 +1,24 @@
-//! The clients that make a cluster's work hard: one with large values, and rivals for one key.
+//! The clients that make a cluster's work hard: some with large values, and rivals for one key.
 
 use super::hosts::Host;
 use super::monitor::PREFIXES;
-use super::record::{Judge, Span};
+use super::plan::Values;
+use super::record::Judge;
 use super::site::Site;
-use crate::lab::torture::workloads::session::{Session, Shared};
+use crate::lab::torture::workloads::session::Session;
 use redis::Value;
 use std::thread;
 use std::time::Duration;
 
-/// How long a writer of the hot key may go without an acknowledged write.
-const STARVED: Duration = Duration::from_secs(5);
+/// How long a writer of the hot key waits for a reply.
+const WAIT: Duration = Duration::from_secs(10);
 
-/// Gives `count` keys new values of `length` bytes, one after the other, until it is stopped.
-pub fn replace_values(site: &Site<'_>, mut session: Session<'_>, (count, length): (usize, usize)) {
+/// Gives a client's share of the keys new values, one after the other, until it is stopped.
+pub fn replace_values(site: &Site<'_>, mut session: Session<'_>, values: Values, client: usize) {
+    let Values { count, length, clients } = values;
     let mut written = 0;
     while session.goes_on() {
-        let key = format!("{}:value:{}", PREFIXES[0], written % count);
+        let key = format!("{}:value:{}", PREFIXES[0], (client + written * clients) % count);
         let value = vec![written as u8; length];
         let asked = session
             .ask(redis::cmd("SET").arg(key).arg(value), |it| (*it == Value::Okay).then_some(()));
@@ -28,34 +30,29 @@ pub fn replace_values(site: &Site<'_>, mut session: Session<'_>, (count, length)
     }
 }
 
-/// Increments one key through a host's node without a pause, and checks that writes get through
-/// while there is no fault but delays.
-pub fn write_hot_key(site: &Site<'_>, shared: &Shared, host: Host) {
-    let session = Session::new(shared, 0);
+/// Increments one key through a host's first node without a pause, until the plan ends.
+pub fn write_hot_key(site: &Site<'_>, host: Host) {
     let Some(node) = site.with(host, |it| it.node.clone()) else { return };
     let mut connection = None;
-    let mut began = site.now();
-    let mut writes = 0;
-    let mut longest = Duration::ZERO;
-    while session.goes_on() && !site.record().is_repairing {
-        let open = connection.take().or_else(|| chainring_client::connect(node.resp, STARVED).ok());
-        connection =
-            open.and_then(|mut it| redis::cmd("INCR").arg("hot").exec(&mut it).ok().map(|()| it));
-        let span = Span { began, ended: site.now() };
-        let waited = span.ended - began;
-        if connection.is_none() && waited < STARVED {
-            thread::sleep(shared.pace);
-            continue;
+    let mut writes = Vec::new();
+    while site.goes_on() && site.record().plan_ended.is_none() {
+        let open = connection.take().or_else(|| chainring_client::connect(node.resp, WAIT).ok());
+        match open.map(|mut it| redis::cmd("INCR").arg("hot").exec(&mut it).map(|()| it)) {
+            Some(Ok(open)) => {
+                connection = Some(open);
+                writes.push(site.now());
+            }
+            Some(Err(error)) => {
+                site.note(&format!("a write of the hot key fails on {host}: {error}"));
+                thread::sleep(site.plan.pace);
+            }
+            None => thread::sleep(site.plan.pace),
         }
-        let mut record = site.record();
-        if !record.faults.iter().any(|fault| fault.span.overlaps(span) && fault.kind != "delay") {
-            let text =
-                format!("a writer of the hot key starves: node {}, from {began:.1?}", node.id);
-            record.check(Judge::Resumes, (waited >= STARVED).then_some(text));
-            longest = longest.max(waited);
-        }
-        writes += u64::from(connection.is_some());
-        began = span.ended;
     }
-    site.note(&format!("{host} wrote the hot key {writes} times, and waited up to {longest:.1?}"));
+    let longest = writes.windows(2).map(|it| it[1] - it[0]).max().unwrap_or_default();
+    site.note(&format!(
+        "{host} wrote the hot key {} times, and waited up to {longest:.1?}",
+        writes.len()
+    ));
+    site.record().hot_writes.insert(node.id, writes);
 }

@@ -16,8 +16,9 @@ const STEPS: usize = 200;
 /// The latest time, and the longest duration.
 const LONGEST: Duration = Duration::from_secs(3600);
 
-/// The largest value of a line `values`.
+/// The largest value of a line `values`, and the size of all. Simulated disks take real memory.
 const LARGEST: ByteSize = ByteSize::mib(8);
+const ALL_VALUES: ByteSize = ByteSize::mib(256);
 
 /// The length of QUIC's first packets. A link's MTU also counts the headers of UDP and IPv4.
 const QUIC_PACKET: i64 = 1200;
@@ -67,8 +68,7 @@ pub struct Plan {
     pub loads_functions: bool,
     /// Whether a client of each node keeps writing one key.
     pub has_hot_key: bool,
-    /// The number of further keys that a client keeps replacing, and the length of their values.
-    pub values: Option<(usize, usize)>,
+    pub values: Option<Values>,
     /// The number of the ledger's keys.
     pub keys: usize,
     pub workloads: Vec<Workload>,
@@ -76,6 +76,8 @@ pub struct Plan {
     pub clients: u64,
     pub pace: Duration,
     pub steps: Vec<Step>,
+    /// The plan lasts at least this long, even if its steps end earlier.
+    least_length: Duration,
 }
 
 /// A key of the cluster file, with a dot after its table, and a value.
@@ -105,7 +107,15 @@ pub enum Action {
     Expect(Expectation, Duration),
 }
 
-#[derive(Debug)]
+/// Further keys that clients keep replacing.
+#[derive(Clone, Copy, Debug)]
+pub struct Values {
+    pub count: usize,
+    pub length: usize,
+    pub clients: usize,
+}
+
+#[derive(Clone, Debug)]
 pub enum Expectation {
     /// The first chain has the nodes of these hosts as its members.
     Members(Vec<Host>),
@@ -113,8 +123,8 @@ pub enum Expectation {
     SameView,
     /// The node of this host serves at least once.
     Serves(Host),
-    /// No operator's command is running.
-    NoCommand,
+    /// All earlier commands have ended, and the last of them has succeeded.
+    Done,
 }
 
 #[derive(Debug)]
@@ -200,6 +210,7 @@ impl Plan {
             clients: 0,
             pace: Duration::from_millis(100),
             steps: Vec::new(),
+            least_length: Duration::ZERO,
         };
         for (number, line) in (1..).zip(text.lines()) {
             let words =
@@ -224,7 +235,7 @@ impl Plan {
             Action::Fault(_, Some(lasts)) | Action::Expect(_, lasts) => step.at + lasts,
             _ => step.at,
         };
-        self.steps.iter().map(end).max().unwrap_or_default() + TAIL
+        self.least_length.max(self.steps.iter().map(end).max().unwrap_or_default() + TAIL)
     }
 
     /// Returns whether a step makes a clock wrong.
@@ -245,11 +256,15 @@ impl Plan {
             ["delay", time] => self.delay = duration(time)?,
             ["sync-time", time] => self.sync_time = duration(time)?,
             ["pace", time] => self.pace = duration(time)?,
+            ["length", time] => self.least_length = duration(time)?,
             ["earlier"] => self.is_earlier = true,
             ["functions"] => self.loads_functions = true,
             ["hot-key"] => self.has_hot_key = true,
-            ["values", count, length] => {
-                self.values = Some((within(count, 1, 100_000)?, size(length)?));
+            ["values", count, length, "by", clients] => {
+                let length = size(length)?;
+                let most = ALL_VALUES.as_u64() as usize / length.max(4096);
+                let count = within(count, 1, most)?;
+                self.values = Some(Values { count, length, clients: within(clients, 1, 64)? });
             }
             ["restore"] => self.restores = true,
             ["keys", count] => self.keys = within(count, 16, 100_000)?,
@@ -277,12 +292,12 @@ fn action(words: &[&str]) -> Result<Action, String> {
         [prompt, ref rest @ ..] if prompt.ends_with('$') => {
             return command(prompt.trim_end_matches('$'), rest).map(Action::Command);
         }
+        ["expect", "done"] => return Ok(Action::Expect(Expectation::Done, Duration::ZERO)),
         ["expect", ref what @ .., "for", time] => {
             let expectation = match *what {
                 ["members", which] => Expectation::Members(hosts(which)?),
                 ["serves", host] => Expectation::Serves(host.parse()?),
                 ["same-view"] => Expectation::SameView,
-                ["no-command"] => Expectation::NoCommand,
                 _ => return Err(unknown(words)),
             };
             return Ok(Action::Expect(expectation, duration(time)?));
@@ -453,7 +468,8 @@ mod tests {
             ("1s explode a", "`explode a` is not understood"),
             ("kill a", "`kill a` is not understood"),
             ("1s cut a a", "a link needs two hosts"),
-            ("values 2 9MiB", "`9MiB` is no size"),
+            ("values 2 9MiB by 1", "`9MiB` is no size"),
+            ("values 33 8MiB by 1", "`33` is no number from 1 to 32"),
             ("1s expect rain for 1s", "`expect rain for 1s` is not understood"),
             ("clients 2 moves", "remove `moves`"),
         ] {

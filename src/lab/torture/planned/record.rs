@@ -1,6 +1,7 @@
 //! All that has happened in the run of a plan. Times count from its start.
 
 use super::hosts::Host;
+use super::plan::Expectation;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
@@ -174,20 +175,22 @@ pub struct Record {
     pub nodes: BTreeMap<u32, Node>,
     pub faults: Vec<Fault>,
     pub commands: Vec<Command>,
-    /// The times at which the plan expects no command to run.
-    pub without_commands: Vec<Span>,
+    /// What the plan expects, and when.
+    pub expectations: Vec<(Expectation, Span)>,
     /// The views of each chain, with the times at which they were first seen. Epochs rise.
     pub views: BTreeMap<u32, Vec<(Duration, View)>>,
     /// Each node's latest report.
     pub reports: BTreeMap<u32, Report>,
     /// When each node has served a write and a read, or has refused the write for a full disk.
     pub served: BTreeMap<u32, Vec<Duration>>,
+    /// When each node has acknowledged a write of the hot key, if the plan has one.
+    pub hot_writes: BTreeMap<u32, Vec<Duration>>,
     /// The runs of `status` that said `HEALTHY`.
     pub healthy: Vec<Span>,
     /// Whether a client has understood the reply to a read.
     pub has_valid_reply: bool,
-    /// Whether the plan has ended, and the operator has taken over.
-    pub is_repairing: bool,
+    /// When the plan ended, and the operator took over.
+    pub plan_ended: Option<Duration>,
     /// Whether the cluster was healthy at the end.
     pub has_healed: bool,
     /// How many checks each judge has passed, and what the others found.
@@ -207,6 +210,14 @@ impl Record {
     /// Returns the newest view of a chain.
     pub fn view(&self, chain: u32) -> Option<&View> {
         self.views.get(&chain)?.last().map(|(_, view)| view)
+    }
+
+    /// Lists the views that a chain had during a time, unless none was known at its start.
+    pub fn views_during(&self, chain: u32, span: Span) -> Option<Vec<&View>> {
+        let views = self.views.get(&chain)?;
+        let first = views.iter().rposition(|(seen, _)| *seen <= span.began)?;
+        let during = views[first..].iter().filter(|(seen, _)| *seen <= span.ended);
+        Some(during.map(|(_, view)| view).collect())
     }
 
     /// Lists the nodes that are in the cluster now.

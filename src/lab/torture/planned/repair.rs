@@ -8,7 +8,7 @@ use super::hosts::Host;
 use super::judges::{self, CALM, STEADY};
 use super::monitor::{self, LOOK};
 use super::plan::{self, Action, Maintenance};
-use super::record::{Command, Judge, Node, Record, Span};
+use super::record::{Command, Judge, Node, Span};
 use super::site::Site;
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
@@ -204,21 +204,16 @@ fn fill_vacancies(site: &Site<'_>, host: Host) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that the members of a healthy cluster come to know its newest views, and the same chains.
-/// The monitor asks them at different times, and a view may follow `HEALTHY`.
+/// Checks that the members of a healthy cluster know its newest views, and the same chains. A view
+/// that follows `HEALTHY` does not count, since the monitor asks the nodes at different times.
 fn check_agreement(site: &Site<'_>) {
-    let look = || {
-        thread::sleep(4 * LOOK);
-        disagreement(&site.record())
-    };
-    let finding = look().and_then(|_| look());
-    site.record().check(Judge::Settles, finding);
-}
-
-fn disagreement(record: &Record) -> Option<String> {
+    let now = Span { began: site.now(), ended: site.now() };
+    thread::sleep(4 * LOOK);
+    let mut record = site.record();
     let chains = BTreeSet::from_iter(record.listed().map(|(_, node)| node.chain)).len();
     let differs = |(id, node): (u32, &Node)| {
-        let newest = record.view(node.chain).filter(|it| it.members.contains(&id))?;
+        record.view(node.chain).filter(|it| it.members.contains(&id))?;
+        let newest = record.views_during(node.chain, now)?.pop()?;
         let report = record.reports.get(&id)?;
         if report.chains != chains {
             return Some(format!(
@@ -227,10 +222,10 @@ fn disagreement(record: &Record) -> Option<String> {
             ));
         }
         let (own, newest) = (report.view.epoch, newest.epoch);
-        (own != newest)
-            .then(|| format!("a node has an old view: node {id} has {own}, not {newest}"))
+        (own < newest).then(|| format!("a node has an old view: node {id} has {own}, not {newest}"))
     };
-    record.listed().find_map(differs)
+    let finding = record.listed().find_map(differs);
+    record.check(Judge::Settles, finding);
 }
 
 /// Runs `status` in a calm time, unless the run has had a verdict that can be judged.

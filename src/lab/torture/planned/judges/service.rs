@@ -18,11 +18,9 @@ const SLOW: [&str; 7] = ["delay", "loss", "rate", "reorder", "slow", "stalls", "
 /// Checks that a node serves within [`RESUME`] whenever it belongs to a quorum: sound nodes that
 /// all reach each other, and have a majority of the coordinators and enough members of each chain.
 pub fn resumes(record: &Record) -> Vec<Option<String>> {
-    let times = std::iter::successors(record.opened, |time| Some(*time + STRIDE));
-    let spans = times.map(|began| Span { began, ended: began + RESUME });
     let mut checks = Vec::new();
     let mut blamed = BTreeSet::new();
-    for span in spans.take_while(|span| span.ended <= record.ended) {
+    for span in spans_until(record, record.ended) {
         let sound = record.nodes.iter().filter(|(_, node)| is_sound(record, node, span));
         let sound = Vec::from_iter(sound.map(|(id, node)| (*id, node.host)));
         for &(id, host) in &sound {
@@ -38,6 +36,31 @@ pub fn resumes(record: &Record) -> Vec<Option<String>> {
         }
     }
     checks
+}
+
+/// Checks that a node which serves other keys also gets a write of the hot key through within
+/// [`RESUME`], while there is no fault but delays.
+pub fn hot_key_writers_take_turns(record: &Record) -> Vec<Option<String>> {
+    let is_calm = |span: &Span| {
+        record.faults.iter().all(|fault| fault.kind == "delay" || !fault.span.overlaps(*span))
+    };
+    let calm = spans_until(record, record.plan_ended.unwrap_or_default()).filter(is_calm);
+    let calm = Vec::from_iter(calm);
+    let check = |(id, writes): (&u32, &Vec<Duration>)| {
+        let mut spans = calm.iter().filter(|span| record.has_served(*id, **span)).peekable();
+        if spans.peek().is_none() {
+            return Some(format!("the hot key cannot be judged: node {id} has no calm {RESUME:?}"));
+        }
+        let starved = spans.find(|span| !writes.iter().any(|time| span.contains(*time)))?;
+        Some(format!("a writer of the hot key starves: node {id}, from {:.1?}", starved.began))
+    };
+    record.hot_writes.iter().map(check).collect()
+}
+
+/// Lists the times of length [`RESUME`] that are checked.
+fn spans_until(record: &Record, end: Duration) -> impl Iterator<Item = Span> {
+    let times = std::iter::successors(record.opened, |time| Some(*time + STRIDE));
+    times.map(|began| Span { began, ended: began + RESUME }).take_while(move |it| it.ended <= end)
 }
 
 fn is_sound(record: &Record, node: &Node, span: Span) -> bool {
@@ -57,7 +80,7 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
     };
     let listed = record.nodes.values().filter(|node| node.listed.overlaps(span));
     let chains = BTreeSet::from_iter(listed.map(|node| node.chain));
-    let views = chains.iter().map(|chain| views_during(record, *chain, span));
+    let views = chains.iter().map(|chain| record.views_during(*chain, span));
     let Some(views) = views.collect::<Option<Vec<_>>>() else { return false };
     let has_role = |view: &&View| view.members.contains(&id) || view.coordinators.contains(&id);
     let is_quorum = |nodes: &[(u32, Host)]| {
@@ -75,13 +98,6 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
     };
     views.iter().any(|of_chain| of_chain.iter().all(has_role))
         && (1..1 << sound.len()).any(|bits| is_quorum(&subset(bits)))
-}
-
-/// Lists the views that a chain had during a time, unless none was known at its start.
-fn views_during(record: &Record, chain: u32, span: Span) -> Option<Vec<&View>> {
-    let views = record.views.get(&chain)?;
-    let first = views.iter().rposition(|(seen, _)| *seen <= span.began)?;
-    Some(views[first..].iter().filter(|(seen, _)| *seen <= span.ended).map(|it| &it.1).collect())
 }
 
 /// Checks that all nodes served around each `HEALTHY`, but for those that an operator took out.
@@ -122,4 +138,27 @@ fn steady_verdicts(record: &Record, until: Duration) -> Vec<Span> {
             && !record.faults.iter().any(|it| it.span.overlaps(*span) && SLOW.contains(&&*it.kind))
     };
     record.healthy.iter().map(around).filter(is_steady).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_writer_of_the_hot_key_starves_if_its_node_serves_only_others_for_five_seconds() {
+        let starves = |served: &[u64], hot: &[u64]| {
+            let times = |all: &[u64]| [(1, all.iter().copied().map(Duration::from_secs).collect())];
+            let record = Record {
+                opened: Some(Duration::ZERO),
+                plan_ended: Some(Duration::from_secs(12)),
+                served: times(served).into(),
+                hot_writes: times(hot).into(),
+                ..Record::default()
+            };
+            hot_key_writers_take_turns(&record).remove(0).is_some_and(|it| it.contains("starves"))
+        };
+        assert!(!starves(&[2, 6, 10], &[1, 5, 9]));
+        assert!(starves(&[2, 6, 10], &[1, 9]));
+        assert!(!starves(&[1], &[1]), "a node that has left is not to blame");
+    }
 }
