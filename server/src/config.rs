@@ -30,6 +30,8 @@
 
 mod chains;
 mod check;
+pub(crate) mod cluster_file;
+mod compat;
 mod coordinators;
 mod document;
 mod door;
@@ -52,15 +54,16 @@ mod timeouts;
 mod tls;
 mod tuning;
 mod units;
-mod user;
+pub(crate) mod user;
 mod zones;
 
+pub(crate) use cluster_file::ClusterFile;
 #[doc(hidden)]
 pub use document::Document;
 pub use door::DoorConfig;
 pub use file::write;
 pub use grow::Changes;
-pub(crate) use grow::{OTHER_CHAINS, without_nodes};
+pub(crate) use grow::OTHER_CHAINS;
 pub(crate) use http::Http;
 pub use keys::{KEY_FILE, KeysError, read as read_keys, write as write_keys};
 pub(crate) use limits::memory_warning;
@@ -332,8 +335,11 @@ impl Cluster {
     /// # Errors
     /// When it is invalid: [`ConfigError::Wrong`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
-        let file = File::parse(text)?;
-        Ok(Cluster {
+        File::parse(text).map(Self::of)
+    }
+
+    fn of(file: File) -> Self {
+        Cluster {
             cluster: file.cluster,
             protocol: file.protocol,
             mtu: file.mtu.into_inner(),
@@ -348,7 +354,7 @@ impl Cluster {
             tls: file.tls,
             users: file.user.iter().map(|table| table.get_ref().config()).collect(),
             nodes: file.node.into_iter().map(|table| table.into_inner().node).collect(),
-        })
+        }
     }
 
     /// Renders this cluster as a cluster file, without the settings of a [`Tuning`].

@@ -1,5 +1,8 @@
 //! What only the `chainring` program needs. Any release may change or remove it.
 
+pub use crate::config::cluster_file::ClusterFile;
+pub use crate::config::user::user_table;
+
 use crate::local::processes::Processes;
 use std::process::ExitStatus;
 

@@ -13,14 +13,14 @@
 //! it finds its entry in its directory or, at its first start, by asking the nodes in the file. A
 //! start takes a second longer while any other node is down.
 
+mod file;
 mod remote;
 
 pub use remote::Remote;
 pub(crate) use remote::{Answer, Question};
 
-use crate::address::Address;
 use crate::config::{
-    self, Addresses, Cluster, Document, GivenOut, NodeConfig, NodeTable, Protocol, Tuning,
+    self, Addresses, Cluster, ClusterFile, GivenOut, NodeConfig, NodeTable, Protocol, Tuning,
 };
 use crate::files;
 use chainring_commands::internal::cold;
@@ -30,7 +30,6 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io;
 use std::path::Path;
-use toml_edit::{Item, Table, value};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The file in a node's directory.
@@ -69,7 +68,7 @@ impl Members {
     /// # Errors
     /// When the text is invalid.
     pub fn of_file(text: &str) -> Result<Self, String> {
-        Ok(Self::of(&Cluster::parse(text).map_err(said)?, &Tuning::parse(text).map_err(said)?))
+        Ok(ClusterFile::parse(text.to_string()).map_err(said)?.members())
     }
 
     /// The identity of a node's store, if the node is known to have one.
@@ -123,74 +122,8 @@ impl Members {
     /// # Errors
     /// When the result is invalid, as where two nodes have one address.
     pub fn apply(&self, text: &str) -> Result<String, String> {
-        let file = Self::of_file(text)?;
-        let mut all = file.clone();
-        all.merge(self);
-        let is_added = |node: &NodeTable| node.chain > file.first_chains();
-        let is_new =
-            |node: &NodeTable| (node.joins || is_added(node)) && node.id > file.highest_ids.node;
-        all.nodes.retain(|node| file.has(node) || is_new(node));
-        if (&all.nodes, all.highest_ids) == (&file.nodes, file.highest_ids) {
-            return Ok(text.to_string());
-        }
-        // The highest ids come first: they make a chain valid that lacks some of its first members.
-        let mut text = self.with_highest_ids(text, file.highest_ids)?;
-        for node in all.nodes.iter().filter(|node| file.node(node.id).is_none()) {
-            // Use a placeholder, since a node that is removed below may still have these addresses.
-            let nowhere = format!("node-{}.invalid:1", node.id).parse::<Address>()?;
-            text =
-                NodeTable::new(node, Addresses::new(nowhere.clone(), nowhere)).appended_to(&text);
-        }
-        // Another chain with the number of a removed one has first members that the file lacks.
-        let is_in_removed_chain = |node: &&NodeTable| {
-            let mut others = all.nodes.iter().filter(|other| other.chain == node.chain).peekable();
-            is_added(node)
-                && (others.peek().is_none() || others.any(|it| !it.joins && !file.has(it)))
-        };
-        let forgotten = file.nodes.iter().filter(|node| self.has_forgotten(node));
-        let (together, singly): (Vec<_>, Vec<_>) = forgotten.partition(is_in_removed_chain);
-        if !together.is_empty() {
-            let ids = Vec::from_iter(together.iter().map(|node| node.id));
-            text = config::without_nodes(&text, &ids)?.to_string();
-        }
-        for node in singly {
-            text = Cluster::forget(&text, node.id)?;
-        }
-        let text = all.edit(&text)?;
-        Cluster::parse(&text).map_err(said)?;
-        Ok(text)
-    }
-
-    /// Writes addresses and stores into a text, where it says otherwise.
-    fn edit(&self, text: &str) -> Result<String, String> {
-        let file = Self::of_file(text)?;
-        let mut document = Document::parse(text)?;
-        for table in document.tables("node")?.iter_mut() {
-            let id = table.get("id").and_then(Item::as_integer).and_then(|id| id.try_into().ok());
-            let Some((old, new)) = id.and_then(|id| file.node(id).zip(self.node(id))) else {
-                continue;
-            };
-            if new.addresses != old.addresses {
-                new.addresses.write(table);
-            }
-            if let (None, Some(store)) = (&old.store, &new.store) {
-                table.insert("store", value(store));
-            }
-        }
-        Ok(document.to_string())
-    }
-
-    /// Writes the highest ids into a text, if they are higher than those that it has `recorded`.
-    fn with_highest_ids(&self, text: &str, recorded: GivenOut) -> Result<String, String> {
-        let mut document = Document::parse(text)?;
-        let GivenOut { node, actor } = highest(recorded, self.highest_ids);
-        if (GivenOut { node, actor }) != recorded {
-            let ids = [("node", node), ("actor", actor)];
-            let table: Table = ids.into_iter().map(|(key, id)| (key, i64::from(id))).collect();
-            let is_plain = document.contains_key("highest-ids");
-            document.insert(if is_plain { "highest-ids" } else { "given-out" }, Item::Table(table));
-        }
-        Ok(document.to_string())
+        let file = ClusterFile::parse(text.to_string()).map_err(said)?;
+        Ok(file.with_members(self)?.text().to_string())
     }
 
     /// Returns the entries that `other` lacks, if any.

@@ -13,7 +13,6 @@ use crate::cli::common::newcomer::add_chain;
 use crate::cli::common::{Where, plan};
 use crate::cli::common::{file::quoted, zones};
 use crate::cli::me;
-use chainring::config::Tuning;
 use chainring::config::{Cluster, Protocol};
 use clap::{Args, Subcommand};
 use std::process::ExitCode;
@@ -79,7 +78,7 @@ pub fn run(args: ChainsArgs) -> Result<ExitCode, String> {
 fn add(args: &AddArgs) -> Result<(), String> {
     let file = &args.cluster.file();
     let change = Change::begin(file)?;
-    check_running(&change.cluster)?;
+    check_running(change.cluster())?;
     let given = if args.machines.is_empty() { Vec::new() } else { args.machines.nodes(1, 1)? };
     let count = if given.is_empty() { args.nodes.unwrap_or(3) as usize } else { given.len() };
     let coordinators = args.coordinators.as_ref().and_then(|number| number.parse().ok());
@@ -91,17 +90,17 @@ fn add(args: &AddArgs) -> Result<(), String> {
     }
     let (is_local, given) = (given.is_empty(), given.into_iter().map(|(_, addresses)| addresses));
     let mut addresses: Vec<_> = match is_local {
-        true => on_this_machine(&change.cluster, args.machines.zones_of(count)?)?,
+        true => on_this_machine(change.cluster(), args.machines.zones_of(count)?)?,
         false => given.collect(),
     };
-    let tuning = Tuning::parse(&change.text).map_err(|error| error.to_string())?;
-    addresses.iter_mut().try_for_each(|it| zones::fit(it, None, (&change.cluster, &tuning)))?;
-    let text = add_chain(file, &change.text, addresses, coordinators, is_local)?;
-    let told = change.commit(&text)?;
-    let cluster = Cluster::parse(&text).map_err(|error| error.to_string())?;
+    let tuning = change.file.tuning();
+    addresses.iter_mut().try_for_each(|it| zones::fit(it, None, (change.cluster(), tuning)))?;
+    let grown = add_chain(file, &change.file, addresses, coordinators, is_local)?;
+    let told = change.commit(&grown)?;
+    let cluster = grown.cluster();
     let (chain, me, file) = (cluster.chains().count() as u32, me(), quoted(file));
     say!("Chain {chain} is in {file}. It has no keys yet.\n{}", spread(told));
-    plan::copies(&cluster).iter().for_each(|note| say!("note: {note}"));
+    plan::copies(cluster).iter().for_each(|note| say!("note: {note}"));
     say!(
         "1. Start its nodes{}:",
         if is_local { "" } else { ", each with this file and cluster.key" }

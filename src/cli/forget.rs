@@ -33,14 +33,14 @@ pub fn run(args: &ForgetArgs) -> Result<ExitCode, String> {
         say!("node {id} was removed already, and is not in {}.", file.display());
         return Ok(ExitCode::SUCCESS);
     }
-    let node = change.cluster.node(id).map_err(|error| error.to_string())?;
-    let without = Cluster::forget(&change.text, id)?;
+    let node = change.cluster().node(id).map_err(|error| error.to_string())?;
+    let without = change.file.without_node(id)?;
     let group = removal::check(&change, node)?;
-    if is_member(&change.cluster, node)? {
+    if is_member(change.cluster(), node)? {
         return Err(format!(
             "node {id} is a member of {}, or about to be one, so it cannot be forgotten. Wait \
              until `{me} status` shows that it is not a member, or run `{me} replace {id}`",
-            change.cluster.name_of(node.chain),
+            change.cluster().name_of(node.chain),
             me = me()
         ));
     }

@@ -39,7 +39,7 @@ use crate::cli::common::way::explain_read as explain;
 use crate::cli::common::{Where, file, way};
 use crate::cli::export::{self, other::Server};
 use backup::Backup;
-use chainring::config::{Cluster, Protocol, Tuning};
+use chainring::config::{Cluster, Protocol};
 use chainring_client::Connection;
 use chainring_commands::import_state::plan::Load;
 use chainring_commands::limits::Limits;
@@ -105,10 +105,11 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
     let (protocol, longest, map) = if args.check && !args.cluster.is_named() && !path.exists() {
         (Protocol::Chain, Limits::CHAIN.value_bytes, ShardMap::new(Base::ONE))
     } else {
-        let (text, cluster) = file::read_text(&path)?;
-        let tuning = Tuning::parse(&text).map_err(|error| file::explain(&error, &path))?;
+        let file = file::load(&path)?;
+        let cluster = file.cluster();
+        let tuning = file.tuning();
         let current = if args.check { cluster.clone() } else { args.cluster.read()? };
-        (cluster.protocol, tuning.value_bytes(&cluster), chains::map(&current, &tuning))
+        (cluster.protocol, tuning.value_bytes(cluster), chains::map(&current, tuning))
     };
     if args.abandon {
         match protocol == Protocol::Chain && Target::open(args.cluster.read()?, &map)?.abandon()? {

@@ -70,7 +70,7 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
     };
     let Added { cluster, node, told } = match Added::earlier(file, &change, "join", is_repeated) {
         Some(added) => added,
-        None => newcomer.add(file, &change, &change.text, "join")?,
+        None => newcomer.add(file, &change, &change.file, "join")?,
     };
     say!("node {} is in {}, to join {}", node.id, file.display(), cluster.name_of(node.chain));
     say!("{}", spread(told));

@@ -16,7 +16,7 @@ use crate::cli::common::directories;
 use crate::cli::common::file::{self, lock};
 use crate::cli::common::members::Known;
 use crate::cli::common::{network, unoptimized};
-use chainring::config::{self, Cluster, KEY_FILE, NodeConfig};
+use chainring::config::{Cluster, KEY_FILE, NodeConfig};
 use chainring::members::{Members, UNCONFIRMED};
 use chainring::node::{Node, NodeError, NodeOptions, stores, trace};
 use chainring::tell;
@@ -86,45 +86,41 @@ pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
     let config = &which.cluster.file();
     // The stores of several nodes of one file may be made at the same time.
     let _lock = if *write { Some(lock(config)?) } else { None };
-    let Identified { cluster, tuning, node } = which.identify(config)?;
+    let Identified { file: identified, node } = which.identify(config)?;
+    let cluster = identified.cluster();
     let (node, base) = (&node, base(config));
     let dir = node.directory(&base);
-    if directories::is_incomplete(&cluster, &dir) {
-        let stores = stores::names(&cluster, node).into_iter().map(|name| dir.join(name));
+    if directories::is_incomplete(cluster, &dir) {
+        let stores = stores::names(cluster, node).into_iter().map(|name| dir.join(name));
         stores.filter(|store| store.exists()).try_for_each(|store| directories::remove(&store))?;
     }
-    let has_stores = stores::is_initialised(&cluster, node, &base);
+    let has_stores = stores::is_initialised(cluster, node, &base);
     if node.store.is_some() && !has_stores {
         return Err(lost(config, &config.display().to_string(), node, &base));
     } else if *if_new && has_stores {
         say!("node {} has its stores in {}", node.id, dir.display());
         return Ok(ExitCode::SUCCESS);
     } else if *if_new {
-        let known = Known::ask(config, &file::read_text(config)?.0)?.members;
+        let known = Known::ask(config, &file::load(config)?).members;
         if known.store_of(node).is_some() || known.has_forgotten(node) {
             return Err(lost(config, "the cluster", node, &base));
         }
         // Nodes that know an earlier store of this node may be down.
         directories::mark(&dir, UNCONFIRMED, "")?;
     }
-    make_key(&cluster, node, &base)?;
+    make_key(cluster, node, &base)?;
     // An earlier `init --write` may have been interrupted before it wrote the file.
     let is_unrecorded = *write && has_stores && node.store.is_none();
-    let unused = directories::unused_list(&cluster, &dir).filter(|_| is_unrecorded);
+    let unused = directories::unused_list(cluster, &dir).filter(|_| is_unrecorded);
     let identity = match unused.as_ref().and_then(|list| list.store_of(node)) {
         Some(identity) => identity.to_string(),
-        None => directories::create_stores((&cluster, &tuning), node, &base, "init")?,
+        None => directories::create_stores(&identified, node, &base, "init")?,
     };
     say!("node {} has its stores in {}", node.id, dir.display());
     if *write {
-        let (text, _) = file::read_text(config)?;
-        let text = Cluster::with_store(&text, node.id, &identity)?;
-        config::write(config, &text).map_err(|error| {
-            format!(
-                "cannot write {}: {error}. Add this to the node's [[node]] table yourself: store \
-                 = \"{identity}\"",
-                config.display()
-            )
+        let recorded = file::load(config)?.with_store(node.id, &identity)?;
+        file::save(config, &recorded).map_err(|why| {
+            format!("{why}. Add this to the node's [[node]] table yourself: store = \"{identity}\"")
         })?;
         say!("Recorded the store's identity in {}.", config.display());
     }
@@ -189,8 +185,10 @@ pub fn run_with(
     let config = &args.node.cluster.file();
     let found = args.node.identify(config)?;
     let own_file = network::file_for(config, found.node.id)?;
-    let Identified { cluster, tuning, node } =
+    let Identified { file, node } =
         own_file.as_ref().map_or(Ok(found), |file| args.node.identify(file))?;
+    let cluster = file.cluster().clone();
+    let tuning = file.tuning().clone();
     let (node, base) = (&node, base(config));
     let dir = node.directory(&base);
     if directories::is_incomplete(&cluster, &dir) {

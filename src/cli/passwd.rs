@@ -3,9 +3,10 @@
 //! Each run picks a new salt, so a run on each machine gives the nodes different users. Of two
 //! hashes in the file, the older is first. It warns if everybody on the machine can read the file.
 
-use crate::cli::common::file::{lock, open_to_all, read_text};
+use crate::cli::common::file::{load, lock, open_to_all, save};
 use crate::cli::common::{Where, secret};
-use chainring::config::{self, Cluster, Document, UserConfig};
+use chainring::config::UserConfig;
+use chainring::internal::user_table;
 use chainring::resp::{May, PasswordHash};
 use chainring::tell;
 use clap::{Args, ValueEnum};
@@ -78,7 +79,7 @@ pub fn run(args: &PasswdArgs) -> Result<ExitCode, String> {
     };
     if !args.write {
         change(&mut user, args);
-        say!("{}", with_channels(user.to_text(), &user, args)?.trim_end());
+        say!("{}", user_table(&user, &args.channels)?.trim_end());
         tell::complain(
             "note: no file was changed. Put this into the cluster file, or pass --write",
         );
@@ -86,8 +87,8 @@ pub fn run(args: &PasswdArgs) -> Result<ExitCode, String> {
     }
     let file = args.cluster.file();
     let _lock = lock(&file)?;
-    let (text, cluster) = read_text(&file)?;
-    let known = cluster.users.into_iter().find(|known| known.name == user.name);
+    let before = load(&file)?;
+    let known = before.cluster().users.iter().find(|known| known.name == user.name).cloned();
     if args.add || args.retire {
         let current = known.as_ref().and_then(|known| known.password.as_ref());
         user.password = Some(rotated(&args.name, current, user.password)?);
@@ -96,9 +97,7 @@ pub fn run(args: &PasswdArgs) -> Result<ExitCode, String> {
         user = UserConfig { password: user.password, ..known };
     }
     change(&mut user, args);
-    let text = with_channels(Cluster::with_user(&text, &user)?, &user, args)?;
-    config::write(&file, &text)
-        .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    save(&file, &before.with_user(&user, &args.channels)?)?;
     say!("user {} is in {}.", user.name, file.display());
     say!(
         "Running nodes reload this file within a second. Copy it to machines that have their own \
@@ -145,22 +144,6 @@ fn change(user: &mut UserConfig, args: &PasswdArgs) {
     if !args.keys.is_empty() {
         user.keys = Some(args.keys.clone());
     }
-}
-
-/// Checks the user, and writes the patterns of `--channels` into its table in `text`.
-fn with_channels(text: String, user: &UserConfig, args: &PasswdArgs) -> Result<String, String> {
-    user.user()?.with_channels(&args.channels)?;
-    let mut file = Document::parse(&text)?;
-    let tables = file.tables("user")?.iter_mut();
-    for table in tables.filter(|table| table["name"].as_str() == Some(&user.name)) {
-        if !args.channels.is_empty() {
-            table["channels"] = toml_edit::value(toml_edit::Array::from_iter(&args.channels));
-        }
-        // The permissions come last, so that a copy that is cut short lacks no restriction on them.
-        let grants = |key: &toml_edit::Key| matches!(key.get(), "may" | "permissions");
-        table.sort_values_by(|one, _, other, _| grants(one).cmp(&grants(other)));
-    }
-    Ok(file.to_string())
 }
 
 /// Asks for a password, which is not shown, or reads a line where there is no terminal. It is never

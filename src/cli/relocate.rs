@@ -11,7 +11,7 @@ use crate::cli::common::chains::allow_zone;
 use crate::cli::common::file::base_of;
 use crate::cli::common::members::{Change, spread};
 use crate::cli::common::newcomer::Listen;
-use crate::cli::common::{addresses, file::quoted, zones};
+use crate::cli::common::{file::quoted, zones};
 use crate::cli::me;
 use chainring::address::Address;
 use chainring::config::Addresses;
@@ -48,8 +48,8 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     let (file, id) = (&args.cluster.file(), args.id);
     check(args).map_err(|why| format!("node {id} stays: {why}"))?;
     let change = Change::begin(file)?;
-    args.zone.iter().try_for_each(|_| allow_zone(&change.cluster))?;
-    let node = change.cluster.node(id).map_err(|error| error.to_string())?;
+    args.zone.iter().try_for_each(|_| allow_zone(change.cluster()))?;
+    let node = change.cluster().node(id).map_err(|error| error.to_string())?;
     // A stopped node may know of a move that this file and the running nodes lack.
     let mut members = change.known.members.clone();
     Members::load(&node.directory(base_of(file)))
@@ -72,14 +72,15 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     // The nodes of a zone can only be respelled one after the other.
     let zone_of = |node: &Addresses| node.zone.as_deref().map(str::to_lowercase);
     if zone_of(&new) != zone_of(&old) {
-        zones::fit(&mut new, Some(id), (&change.cluster, &addresses::tuning(&change.cluster)))?;
+        zones::fit(&mut new, Some(id), (change.cluster(), change.file.tuning()))?;
     }
     if new.udp != old.udp && change.known.answers(id) {
         return Err(format!("node {id} is running at {}: stop it first", old.udp));
     }
     members.move_node(id, new.clone());
-    let text = members.apply(&change.text).map_err(|why| format!("node {id} stays: {why}"))?;
-    let told = change.commit(&text)?;
+    let moved =
+        change.file.with_members(&members).map_err(|why| format!("node {id} stays: {why}"))?;
+    let told = change.commit(&moved)?;
     if let Some(zone) = args.zone.as_ref() {
         say!("node {id} is in zone {zone}.");
         if is_in_place {

@@ -7,7 +7,7 @@ use crate::cli::common::{file::quoted, zones};
 use crate::cli::coordinators::{removal, succeed};
 use crate::cli::me;
 use chainring::address::Address;
-use chainring::config::{Cluster, NodeConfig, Tuning};
+use chainring::config::NodeConfig;
 use clap::Args;
 use std::path::Path;
 use std::process::ExitCode;
@@ -56,9 +56,9 @@ pub fn run(args: &ReplaceArgs) -> Result<ExitCode, String> {
             me = me()
         ))?
     } else {
-        let lost = change.cluster.node(id).map_err(|error| error.to_string())?;
+        let lost = change.cluster().node(id).map_err(|error| error.to_string())?;
         succeed(removal::check(&change, lost)?, id);
-        in_place_of(&file, &change, lost, newcomer(args, &change, lost)?)?
+        in_place_of(&file, &change, lost, newcomer(args, &change, lost))?
     };
     say!("node {} replaces node {id} in {}.", node.id, file.display());
     say!("{}", spread(told));
@@ -69,12 +69,8 @@ pub fn run(args: &ReplaceArgs) -> Result<ExitCode, String> {
 }
 
 /// The addresses that were asked for, and the lost node's for the rest.
-fn newcomer(
-    args: &ReplaceArgs,
-    change: &Change<'_>,
-    lost: &NodeConfig,
-) -> Result<Newcomer, String> {
-    let old = Tuning::parse(&change.text).map_err(|error| error.to_string())?.addresses(lost);
+fn newcomer(args: &ReplaceArgs, change: &Change<'_>, lost: &NodeConfig) -> Newcomer {
+    let old = change.file.tuning().addresses(lost);
     let beside = args.udp.clone().map(|udp| udp.with_port(old.resp.port()));
     let resp = args.resp.clone().or(beside);
     // The lost node's listening addresses belong to its announced ones.
@@ -85,13 +81,13 @@ fn newcomer(
     // A zone that is the lost node's machine does not hold for another.
     let old_zone = old.zone.clone().filter(|_| args.udp.is_none() || !zones::is_its_host(&old));
     let udp = args.udp.clone().or(Some(old.udp));
-    Ok(Newcomer {
+    Newcomer {
         chain: None,
         udp,
         resp: resp.or(Some(old.resp)),
         listen,
         zone: args.zone.clone().or(old_zone),
-    })
+    }
 }
 
 /// Adds a node to the lost one's chain, and forgets the lost one, in one change of the file.
@@ -101,8 +97,8 @@ fn in_place_of(
     lost: &NodeConfig,
     newcomer: Newcomer,
 ) -> Result<Added, String> {
-    let text = Cluster::forget(&change.text, lost.id)?;
-    Newcomer { chain: Some(lost.chain), ..newcomer }.add(file, change, &text, &command(lost.id))
+    let rest = change.file.without_node(lost.id)?;
+    Newcomer { chain: Some(lost.chain), ..newcomer }.add(file, change, &rest, &command(lost.id))
 }
 
 /// Returns the command that is recorded as the creator of the new node's stores.

@@ -4,8 +4,8 @@
 //! where keys are until they move, and each store records it. A node's actors for a later chain
 //! have ids that follow from its replica's, so adding a chain changes no other node's table.
 
-use super::grow::{said, without_nodes};
-use super::{Addresses, Cluster, NodeConfig, NodeTable, Protocol};
+use super::grow::said;
+use super::{Addresses, Cluster, ClusterFile, GivenOut, NodeConfig, NodeTable, Protocol};
 use stateright::actor::Id;
 use std::path::Path;
 
@@ -41,21 +41,23 @@ impl Cluster {
         self.has_forgotten_replica(Id::from(replica as usize))
             && (nodes.peek().is_none() || nodes.any(|node| !node.joins && node.replica > replica))
     }
+}
 
-    /// Returns the text of a cluster file with one more chain, which has no keys. Its nodes have
-    /// these addresses, in the order of the chain. The first `coordinators` of them decide its
-    /// views. `base` and `gap` are as for [`newcomer`](Self::newcomer).
+impl ClusterFile {
+    /// Adds a chain, which has no keys. Its nodes have these addresses, in the order of the chain.
+    /// The first `coordinators` of them decide its views. `base` and `gap` are as for
+    /// [`Cluster::newcomer`].
     ///
     /// # Errors
     /// When the result is invalid, or the chain is shorter than `min-copies`.
-    #[doc(hidden)]
-    pub fn add_chain(
-        text: &str,
+    pub fn with_chain(
+        &self,
         addresses: Vec<Addresses>,
         coordinators: usize,
         (base, gap): (&Path, u32),
-    ) -> Result<String, String> {
-        let (mut cluster, mut text) = (Self::parse(text).map_err(said)?, text.to_string());
+    ) -> Result<Self, String> {
+        let mut cluster = self.cluster().clone();
+        let mut text = self.text().to_string();
         if cluster.protocol == Protocol::Ring {
             return Err("a ring has no chains: `chainring join` adds a node to it".to_string());
         }
@@ -73,17 +75,15 @@ impl Cluster {
             text = NodeTable::new(&node, addresses).appended_to(&text);
             cluster.nodes.push(node);
         }
-        Self::parse(&text).map_err(said)?;
-        Ok(text)
+        self.with_text(text).map_err(said)
     }
 
-    /// Returns the text of a cluster file without its last chain, which has to be an added one.
+    /// Removes the last chain, which has to be an added one.
     ///
     /// # Errors
-    /// When there is no such chain, or the text is invalid.
-    #[doc(hidden)]
-    pub fn remove_chain(text: &str, chain: u32) -> Result<String, String> {
-        let cluster = Self::parse(text).map_err(said)?;
+    /// When there is no such chain.
+    pub fn without_chain(&self, chain: u32) -> Result<Self, String> {
+        let cluster = self.cluster();
         let last = cluster.chains().count() as u32;
         if !(1..=last).contains(&chain) {
             return Err(format!("there is no chain {chain}; the cluster has {last}"));
@@ -98,10 +98,11 @@ impl Cluster {
             return Err(format!("only the last chain can be removed, which is chain {last}"));
         }
         let ids = Vec::from_iter(cluster.nodes_of(chain).map(|node| node.id));
-        let mut file = without_nodes(text, &ids)?;
-        cluster.record_highest_ids(&mut file);
-        Self::parse(&file.to_string()).map_err(said)?;
-        Ok(file.to_string())
+        let GivenOut { node, actor } = cluster.highest();
+        self.edit(|document| {
+            document.set_highest_ids(node, actor);
+            document.remove_nodes(&ids)
+        })
     }
 }
 

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::fmt::{self, Display, Formatter};
 use std::ops::{Deref, DerefMut, Range};
 use toml::de::{DeTable, DeValue};
-use toml_edit::{Array, ArrayOfTables, DocumentMut, Item, RawString, Value};
+use toml_edit::{Array, ArrayOfTables, DocumentMut, Item, RawString, Table, Value};
 
 /// The text of a cluster file, with its comments and layout.
 #[derive(Debug)]
@@ -42,6 +42,26 @@ impl Document {
         let tables = self.document.entry(name).or_insert(toml_edit::array());
         let error = || format!("`{name}` in the cluster file must be a list of [[{name}]] tables");
         tables.as_array_of_tables_mut().ok_or_else(error)
+    }
+
+    /// Returns the table of a node.
+    pub(crate) fn node(&mut self, id: u32) -> Result<&mut Table, String> {
+        let table = self.tables("node")?.iter_mut().find(|table| is_of_node(table, id));
+        table.ok_or_else(|| format!("the cluster file has no node {id}"))
+    }
+
+    /// Removes the tables of these nodes.
+    pub(crate) fn remove_nodes(&mut self, ids: &[u32]) -> Result<(), String> {
+        self.tables("node")?.retain(|table| !ids.iter().any(|id| is_of_node(table, *id)));
+        Ok(())
+    }
+
+    /// Records the highest ids that were given out, so that those of forgotten nodes stay unused.
+    pub(crate) fn set_highest_ids(&mut self, node: u32, actor: u32) {
+        let ids = [("node", node), ("actor", actor)];
+        let table = Table::from_iter(ids.map(|(key, id)| (key, i64::from(id))));
+        let name = if self.contains_key("highest-ids") { "highest-ids" } else { "given-out" };
+        self.insert(name, Item::Table(table));
     }
 }
 
@@ -83,6 +103,10 @@ pub(super) fn append_node(text: &str, table: &str) -> String {
     let expanded = inline.and_then(|mut it| it.tables("node").is_ok().then(|| it.to_string()));
     let text = expanded.as_deref().unwrap_or(text);
     format!("{}\n\n{table}", text.trim_end())
+}
+
+fn is_of_node(table: &Table, id: u32) -> bool {
+    table.get("id").and_then(Item::as_integer) == Some(id.into())
 }
 
 fn cluster_number(text: &str) -> Option<Range<usize>> {

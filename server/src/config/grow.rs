@@ -1,6 +1,9 @@
 //! Adds nodes to the file of a running cluster, and forgets them.
 
-use super::{Cluster, ConfigError, Document, GivenOut, NodeConfig, Protocol, UNRESOLVED};
+use super::{
+    Addresses, Cluster, ClusterFile, ConfigError, GivenOut, NodeConfig, NodeTable, Protocol,
+    UNRESOLVED,
+};
 use serde::Serialize;
 use stateright::actor::Id;
 use std::net::SocketAddr;
@@ -112,7 +115,7 @@ impl Cluster {
     }
 
     /// The highest numbers that were ever given out.
-    fn highest(&self) -> GivenOut {
+    pub(super) fn highest(&self) -> GivenOut {
         let actors = self.nodes.iter().flat_map(ids);
         let nodes = self.nodes.iter().map(|node| node.id);
         GivenOut {
@@ -178,53 +181,6 @@ impl Cluster {
         Ok(Changes { added: owned(added), forgotten: owned(forgotten) })
     }
 
-    /// The text of a cluster file that names the identity of a node's store. What else is in the
-    /// text stays as it is.
-    ///
-    /// # Errors
-    /// When there is no such node, or the text is invalid.
-    pub fn with_store(text: &str, id: u32, identity: &str) -> Result<String, String> {
-        Self::parse(text).and_then(|cluster| cluster.node(id).map(|_| ())).map_err(said)?;
-        let mut file = Document::parse(text)?;
-        let tables = file.tables("node")?;
-        for table in tables.iter_mut().filter(|table| number(table) == Some(id.into())) {
-            table.insert("store", toml_edit::value(identity));
-        }
-        let text = file.to_string();
-        Self::parse(&text).map_err(said)?;
-        Ok(text)
-    }
-
-    /// The text of a cluster file without a node, whose numbers are never given out again. If the
-    /// default of `min-copies` would drop without that node, the text gets the setting. What else
-    /// is in the text stays as it is.
-    ///
-    /// # Errors
-    /// When there is no such node, its chain needs it, or the text is invalid.
-    pub fn forget(text: &str, id: u32) -> Result<String, String> {
-        let cluster = Self::parse(text).map_err(said)?;
-        let node = cluster.node(id).map_err(said)?;
-        let copies = cluster.copies_without(node)?;
-        let mut file = without_nodes(text, &[id])?;
-        cluster.record_highest_ids(&mut file);
-        if let Some(copies) = copies {
-            file.insert("min-copies", toml_edit::value(copies as i64));
-        }
-        let text = file.to_string();
-        Self::parse(&text).map_err(said)?;
-        Ok(text)
-    }
-
-    /// Writes the highest ids into a file, so that those of its forgotten nodes stay unused.
-    pub(super) fn record_highest_ids(&self, file: &mut toml_edit::DocumentMut) {
-        let highest = self.highest();
-        let mut given_out = toml_edit::Table::new();
-        given_out.insert("node", toml_edit::value(i64::from(highest.node)));
-        given_out.insert("actor", toml_edit::value(i64::from(highest.actor)));
-        let name = if file.contains_key("highest-ids") { "highest-ids" } else { "given-out" };
-        file.insert(name, toml_edit::Item::Table(given_out));
-    }
-
     /// The `min-copies` that the file must state once it has forgotten a node, if any.
     ///
     /// # Errors
@@ -270,12 +226,45 @@ impl Cluster {
     }
 }
 
-/// Takes nodes' tables out of the text of a cluster file. The result is not checked.
-pub(crate) fn without_nodes(text: &str, ids: &[u32]) -> Result<Document, String> {
-    let mut file = Document::parse(text)?;
-    let tables = file.tables("node")?;
-    tables.retain(|table| ids.iter().all(|id| number(table) != Some((*id).into())));
-    Ok(file)
+impl ClusterFile {
+    /// Adds a node, with these addresses in place of its own.
+    ///
+    /// # Errors
+    /// When the result is invalid.
+    pub fn with_node(&self, node: &NodeConfig, addresses: Addresses) -> Result<Self, ConfigError> {
+        self.with_text(NodeTable::new(node, addresses).appended_to(self.text()))
+    }
+
+    /// Records the identity of a node's store.
+    ///
+    /// # Errors
+    /// When there is no such node, or the identity is invalid.
+    pub fn with_store(&self, id: u32, identity: &str) -> Result<Self, String> {
+        self.cluster().node(id).map_err(said)?;
+        self.edit(|document| {
+            document.node(id)?.insert("store", toml_edit::value(identity));
+            Ok(())
+        })
+    }
+
+    /// Forgets a node, whose ids are never given out again. If the default of `min-copies` would
+    /// drop without it, the file gets that setting.
+    ///
+    /// # Errors
+    /// When there is no such node, or its chain needs it.
+    pub fn without_node(&self, id: u32) -> Result<Self, String> {
+        let cluster = self.cluster();
+        let copies = cluster.copies_without(cluster.node(id).map_err(said)?)?;
+        let GivenOut { node, actor } = cluster.highest();
+        self.edit(|document| {
+            document.remove_nodes(&[id])?;
+            document.set_highest_ids(node, actor);
+            if let Some(copies) = copies {
+                document.insert("min-copies", toml_edit::value(copies as i64));
+            }
+            Ok(())
+        })
+    }
 }
 
 /// Describes how the nodes that both files have differ between them.
@@ -309,11 +298,6 @@ pub(super) fn said(error: impl std::fmt::Display) -> String {
 fn ids(node: &NodeConfig) -> impl Iterator<Item = u32> {
     let one = [Some(node.replica), node.coordinator, node.member].into_iter().flatten();
     one.chain(node.gateway.iter()).chain(node.door.iter())
-}
-
-/// The number of a node in its table.
-fn number(table: &toml_edit::Table) -> Option<i64> {
-    table.get("id").and_then(toml_edit::Item::as_integer)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! A user's `keys`, `channels` and `password` restrict it, and each may be left out. If a file ends
 //! within a `[[user]]` table, nothing shows whether such a line is still to come.
 
-use super::{Cluster, Tuning, UserConfig};
+use super::{Cluster, ClusterFile, Tuning, UserConfig};
 use std::collections::BTreeMap;
 
 /// The users as a node has last applied them.
@@ -40,9 +40,8 @@ impl Restrictions {
 
     /// Returns whether a file ends in the table of a user that is new, or gets a further
     /// permission. Such a user has no earlier restrictions to keep.
-    pub fn grants_at_end(&self, text: &str) -> bool {
-        let cluster = Cluster::parse(text).ok().filter(|_| ends_with_user(text));
-        cluster.as_ref().and_then(|it| it.users.last()).is_some_and(|user| {
+    pub fn grants_at_end(&self, file: &ClusterFile) -> bool {
+        file.cluster().users.last().filter(|_| ends_with_user(file.text())).is_some_and(|user| {
             let before = self.0.get(&user.name).map_or(&[][..], |(before, _)| &before.may);
             user.may.iter().any(|permission| !before.contains(permission))
         })
@@ -110,8 +109,9 @@ mod tests {
             }
         }
         assert!(warnings > 0);
-        assert!(!restrictions.grants_at_end(FILE));
-        assert!(restrictions.grants_at_end(&FILE.replace("'read'", "'read', 'write'")));
+        let grants = |text| restrictions.grants_at_end(&ClusterFile::parse(text).unwrap());
+        assert!(!grants(FILE.to_string()));
+        assert!(grants(FILE.replace("'read'", "'read', 'write'")));
         let lifted = FILE.replace("keys = ['a*']\n", "") + "[limits]\n";
         let (mut cluster, mut tuning) = read(&lifted).unwrap();
         assert_eq!(restrictions.keep(&lifted, &mut cluster, &mut tuning), None);

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
+use toml::Spanned;
 
 /// What `socket-buffer` may be, in bytes.
 pub(super) const SOCKET_BUFFERS: RangeInclusive<u32> = 128 << 10..=1 << 30;
@@ -74,48 +75,38 @@ impl Tuning {
     /// # Errors
     /// As for [`Cluster::parse`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
-        let File {
-            timeouts,
-            hash_tags,
-            hash_slots,
-            cluster_mode,
-            answer_as_redis,
-            socket_buffer,
-            limits,
-            http,
-            node,
-            user,
-            ..
-        } = File::parse(text)?;
-        let TimeoutsTable { deadline, busy, .. } =
-            timeouts.map(toml::Spanned::into_inner).unwrap_or_default();
-        let tables = node.into_iter().map(toml::Spanned::into_inner);
-        let tables = tables.filter(|table| table.addresses != Addresses::of(table));
-        let addresses = cold::map(tables.map(|table| (table.id, table.addresses)));
-        let users = user.into_iter().map(toml::Spanned::into_inner);
-        Ok(Tuning {
-            channels: cold::map(users.filter_map(|user| Some((user.name, user.channels?)))),
-            deadline,
-            busy,
-            hash_tags: hash_tags.map(toml::Spanned::into_inner),
-            hash_slots: hash_slots.map(toml::Spanned::into_inner),
-            cluster_mode: cluster_mode.map(toml::Spanned::into_inner),
-            socket_buffer: socket_buffer.map(toml::Spanned::into_inner),
-            addresses,
-            answer_as_redis,
-            limits: limits.map(toml::Spanned::into_inner),
-            http,
-            #[cfg(feature = "otlp")]
-            otlp: None,
-        })
+        Ok(Self::of(&File::parse(text)?))
     }
 
-    /// Parses a new text of the file, and keeps the settings from the command line.
-    pub(crate) fn reparse(&self, text: &str) -> Result<Self, ConfigError> {
-        let parsed = Tuning::parse(text)?;
+    pub(super) fn of(file: &File) -> Self {
+        let timeouts = file.timeouts.as_ref().map(Spanned::get_ref);
+        let tables = file.node.iter().map(Spanned::get_ref);
+        let tables = tables.filter(|table| table.addresses != Addresses::of(table));
+        let users = file.user.iter().map(Spanned::get_ref);
+        Tuning {
+            channels: cold::map(
+                users.filter_map(|it| Some((it.name.clone(), it.channels.clone()?))),
+            ),
+            deadline: timeouts.and_then(|it| it.deadline),
+            busy: timeouts.and_then(|it| it.busy),
+            hash_tags: file.hash_tags.clone().map(Spanned::into_inner),
+            hash_slots: file.hash_slots.clone().map(Spanned::into_inner),
+            cluster_mode: file.cluster_mode.clone().map(Spanned::into_inner),
+            socket_buffer: file.socket_buffer.clone().map(Spanned::into_inner),
+            addresses: cold::map(tables.map(|table| (table.id, table.addresses.clone()))),
+            answer_as_redis: file.answer_as_redis,
+            limits: file.limits.clone().map(Spanned::into_inner),
+            http: file.http,
+            #[cfg(feature = "otlp")]
+            otlp: None,
+        }
+    }
+
+    /// Takes the settings of a newer file, and keeps those from the command line.
+    pub(crate) fn update(&mut self, newer: &Tuning) {
         #[cfg(feature = "otlp")]
-        let parsed = Tuning { otlp: self.otlp.clone(), ..parsed };
-        Ok(parsed)
+        let newer = &Tuning { otlp: self.otlp.clone(), ..newer.clone() };
+        self.clone_from(newer);
     }
 
     /// Sets the size of the UDP socket buffers, from 128 KiB to 1 GiB.

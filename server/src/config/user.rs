@@ -1,6 +1,7 @@
 //! What the cluster file says of users: the tables `[[user]]`.
 
-use super::{Cluster, Document, NodeConfig, Tuning, UNRESOLVED};
+use super::grow::said;
+use super::{Cluster, ClusterFile, Document, NodeConfig, Tuning, UNRESOLVED};
 use crate::resp::{May, PasswordHash, User};
 use crate::status::me;
 use chainring_commands::internal::cold;
@@ -159,36 +160,83 @@ impl Cluster {
     /// # Errors
     /// When the text is invalid.
     pub fn with_user(text: &str, user: &UserConfig) -> Result<String, String> {
-        let said = |error: &dyn std::fmt::Display| error.to_string();
-        let mut file = Document::parse(text)?;
-        let table: toml_edit::DocumentMut = user.to_text().parse().map_err(|error| said(&error))?;
-        let new = table.get("user").and_then(|item| item.as_array_of_tables()?.get(0));
-        let new = new.ok_or("the user cannot be written as a TOML table")?;
-        let users = file.tables("user")?;
-        let is_same = |table: &toml_edit::Table| {
-            table.get("name").and_then(toml_edit::Item::as_str) == Some(&user.name)
-        };
-        let known = users.iter().position(is_same);
-        match known.and_then(|at| users.get_mut(at)) {
-            Some(known) => {
-                let may = if known.contains_key("permissions") { "permissions" } else { "may" };
-                known.retain(|key, _| key == may || key == "channels" || new.contains_key(key));
-                for (key, value) in new {
-                    let (old, mut value) =
-                        (&mut known[if key == "may" { may } else { key }], value.clone());
-                    if let (Some(old), Some(value)) = (old.as_value(), value.as_value_mut()) {
-                        *value.decor_mut() = old.decor().clone(); // its comment
-                    }
-                    *old = value;
-                }
-            }
-            // A cloned table would keep its position from the document that it was parsed in.
-            None => users.push(new.iter().map(|(key, value)| (key, value.clone())).collect()),
-        }
-        let text = file.to_string();
-        Self::parse(&text).map_err(|error| said(&error))?;
+        let mut document = Document::parse(text)?;
+        put_user(&mut document, user)?;
+        let text = document.to_string();
+        Self::parse(&text).map_err(said)?;
         Ok(text)
     }
+}
+
+impl ClusterFile {
+    /// Adds a user, or replaces one of the same name. Without `channels`, its patterns stay.
+    ///
+    /// # Errors
+    /// When the user or a pattern is invalid.
+    pub fn with_user(&self, user: &UserConfig, channels: &[String]) -> Result<Self, String> {
+        self.edit(|document| {
+            put_user(document, user)?;
+            put_channels(document, user, channels)
+        })
+    }
+}
+
+/// Returns the table of a user with these patterns of channels, for a cluster file.
+///
+/// # Errors
+/// When the user or a pattern is invalid.
+pub fn user_table(user: &UserConfig, channels: &[String]) -> Result<String, String> {
+    let mut document = Document::parse(&user.to_text())?;
+    put_channels(&mut document, user, channels)?;
+    Ok(document.to_string())
+}
+
+/// Checks a user, and writes these patterns into its table, if there are any.
+fn put_channels(
+    document: &mut Document,
+    user: &UserConfig,
+    channels: &[String],
+) -> Result<(), String> {
+    user.user()?.with_channels(channels)?;
+    let tables = document.tables("user")?.iter_mut();
+    for table in tables.filter(|table| table["name"].as_str() == Some(&user.name)) {
+        if !channels.is_empty() {
+            table["channels"] = toml_edit::value(toml_edit::Array::from_iter(channels));
+        }
+        // The permissions come last, so that a copy that is cut short lacks no restriction on them.
+        let grants = |key: &toml_edit::Key| matches!(key.get(), "may" | "permissions");
+        table.sort_values_by(|one, _, other, _| grants(one).cmp(&grants(other)));
+    }
+    Ok(())
+}
+
+/// Writes a user's table, in place of one with the same name.
+fn put_user(document: &mut Document, user: &UserConfig) -> Result<(), String> {
+    let table: toml_edit::DocumentMut = user.to_text().parse().map_err(said)?;
+    let new = table.get("user").and_then(|item| item.as_array_of_tables()?.get(0));
+    let new = new.ok_or("the user cannot be written as a TOML table")?;
+    let users = document.tables("user")?;
+    let is_same = |table: &toml_edit::Table| {
+        table.get("name").and_then(toml_edit::Item::as_str) == Some(&user.name)
+    };
+    let known = users.iter().position(is_same);
+    match known.and_then(|at| users.get_mut(at)) {
+        Some(known) => {
+            let may = if known.contains_key("permissions") { "permissions" } else { "may" };
+            known.retain(|key, _| key == may || key == "channels" || new.contains_key(key));
+            for (key, value) in new {
+                let (old, mut value) =
+                    (&mut known[if key == "may" { may } else { key }], value.clone());
+                if let (Some(old), Some(value)) = (old.as_value(), value.as_value_mut()) {
+                    *value.decor_mut() = old.decor().clone(); // its comment
+                }
+                *old = value;
+            }
+        }
+        // A cloned table would keep its position from the document that it was parsed in.
+        None => users.push(new.iter().map(|(key, value)| (key, value.clone())).collect()),
+    }
+    Ok(())
 }
 
 impl UserConfig {

@@ -1,7 +1,7 @@
 //! Reloads the cluster file when it changes while the node runs.
 
 use super::server_options::Follower;
-use crate::config::{Cluster, Tuning};
+use crate::config::{ClusterFile, ConfigError};
 use crate::files;
 use crate::node::members::Membership;
 use crate::node::operate::Unapplied;
@@ -31,7 +31,7 @@ pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients:
     let (mut seen, mut newest, mut was_unread) = (None, None, false);
     // A rejected change to the node list is retried, because it may become valid once a peer starts
     // or stops responding.
-    let mut is_refused = false;
+    let mut refused_file = None;
     // The file that was last applied. One that was renamed into its place is complete.
     let mut applied = inode(&path);
     let mut due = Instant::now();
@@ -61,25 +61,27 @@ pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients:
         if seen.as_ref() == Some(&text) {
             applied = current;
             newest = None;
-            if is_refused && members.follow(&text).is_ok() {
+            if refused_file.as_ref().is_some_and(|file| members.follow(file).is_ok()) {
                 clients.access.set_unapplied(Unapplied::File, None);
-                is_refused = false;
+                refused_file = None;
             }
             continue;
         }
-        if newest.as_ref() != Some(&text) {
-            let is_doubtful = current == applied && clients.restrictions.grants_at_end(&text);
+        let Some((_, file)) = newest.as_ref().filter(|(earlier, _)| *earlier == text) else {
+            let file = ClusterFile::parse(text.clone());
+            let grants = file.as_ref().is_ok_and(|it| clients.restrictions.grants_at_end(it));
+            let is_doubtful = current == applied && grants;
             due = Instant::now() + if is_doubtful { SETTLES_IN_PLACE } else { SETTLES };
-            newest = Some(text);
+            newest = Some((text, file));
             timer.reset_after(SETTLES);
             continue;
-        }
+        };
         if Instant::now() < due {
             continue;
         }
         applied = current;
-        let refused = apply(&text, &path, &members, &mut clients).err();
-        is_refused = refused.is_some();
+        let refused = apply(file, &path, &members, &mut clients).err();
+        refused_file = file.as_ref().ok().filter(|_| refused.is_some()).cloned();
         clients.access.set_unapplied(Unapplied::File, refused);
         seen = Some(text);
     }
@@ -94,21 +96,21 @@ fn inode(path: &Path) -> Option<u64> {
 /// # Errors
 /// When a change is not applied. The error message has no secrets, so any user may read it.
 fn apply(
-    text: &str,
+    parsed: &Result<ClusterFile, ConfigError>,
     path: &Path,
     members: &Membership,
     clients: &mut Follower,
 ) -> Result<(), String> {
     let file = path.display();
-    let newer = Cluster::parse(text).map_err(|error| {
+    let newer = parsed.as_ref().map_err(|error| {
         // Log the parse error but do not return it: it may quote password hashes from the file.
         warn!(%file, "the cluster file has changed, and has an error: {error}");
         "the cluster file has an error (see this node's log), so the node keeps its previous \
          settings and users"
     })?;
     // Users are updated even if the rest of the file is refused.
-    clients.follow(text, &newer, &Tuning::parse(text).map_err(|error| error.to_string())?);
-    let followed = members.follow(text);
-    members.note_users(&newer);
+    clients.follow(newer);
+    let followed = members.follow(newer);
+    members.note_users(newer.cluster());
     followed.map_err(|why| format!("cluster file change ignored, except for users: {why}"))
 }

@@ -11,7 +11,7 @@ mod standing;
 pub(crate) use gossip::DIGEST;
 
 use crate::address::Address;
-use crate::config::{Addresses, Changes, Cluster, NodeConfig, Tuning, UNRESOLVED};
+use crate::config::{Addresses, Changes, Cluster, ClusterFile, NodeConfig, Tuning, UNRESOLVED};
 use crate::members::{Members, UNCONFIRMED};
 use crate::node::observe::Roster;
 use crate::status::NodeHealth;
@@ -56,8 +56,8 @@ pub(crate) struct Membership {
 }
 
 struct State {
-    /// The last text of the cluster file that could be applied.
-    file: String,
+    /// The last cluster file that could be applied.
+    file: ClusterFile,
     /// The merged list of nodes, from the file and from peers.
     known: Members,
     /// The text of the cluster file with `known` applied.
@@ -95,12 +95,13 @@ impl Membership {
         node: &NodeConfig,
         base: &Path,
     ) -> Result<Arc<Self>, String> {
-        let (dir, file) = (node.directory(base), cluster.to_text_with(tuning));
+        let dir = node.directory(base);
+        let file = ClusterFile::render(cluster, tuning);
         if Members::load(&dir).is_ok_and(|it| it.is_some_and(|it| it.has_forgotten(node))) {
             return Err(standing::explain_removal(&dir));
         }
         let mut state = State {
-            text: file.clone(),
+            text: file.text().to_string(),
             file,
             known: Members::of(cluster, tuning),
             resolved: BTreeMap::new(),
@@ -214,10 +215,10 @@ impl Membership {
     /// # Errors
     /// When a change needs a restart, or removes a node that is running or still needed. No change
     /// is applied in that case.
-    pub fn follow(&self, file: &str) -> Result<(), String> {
-        let newer = Cluster::parse(file).map_err(|error| error.to_string())?;
-        let mut known = Members::of_file(file)?;
-        let older = Cluster::parse(&self.lock().file).map(|older| older.nodes).unwrap_or_default();
+    pub fn follow(&self, file: &ClusterFile) -> Result<(), String> {
+        let newer = file.cluster();
+        let mut known = file.members();
+        let older = self.lock().file.cluster().nodes.clone();
         for node in older.iter().filter(|node| node.id <= newer.given_out.node) {
             if newer.node(node.id).is_err() {
                 known.forget(node);
@@ -226,7 +227,7 @@ impl Membership {
         self.check_removals(&known).map_err(|why| format!("it removes a node, but {why}"))?;
         let mut state = self.lock();
         known.merge(&state.known);
-        self.take(&mut state, file.to_string(), known).map_err(|why| {
+        self.take(&mut state, file.clone(), known).map_err(|why| {
             format!(
                 "only users, joining nodes and addresses can change without a restart, but {why}"
             )
@@ -250,7 +251,7 @@ impl Membership {
         if known == state.known { Ok(()) } else { self.take(&mut state, file, known) }
     }
 
-    fn take(&self, state: &mut State, file: String, known: Members) -> Result<(), String> {
+    fn take(&self, state: &mut State, file: ClusterFile, known: Members) -> Result<(), String> {
         if known.has_forgotten(&self.own) {
             // This node was removed, so it stops even if the rest of the node list conflicts with
             // its cluster file.
@@ -258,8 +259,8 @@ impl Membership {
             self.removed.notify_one();
             return Ok(());
         }
-        let text = known.apply(&file)?;
-        let newer = Cluster::parse(&text).map_err(|error| error.to_string())?;
+        let applied = file.with_members(&known)?;
+        let newer = applied.cluster().clone();
         let older = self.cluster();
         let Changes { added, forgotten } = comparable(&older).changes(&comparable(&newer))?;
         for node in &forgotten {
@@ -275,7 +276,9 @@ impl Membership {
                 info!(node = node.id, %udp, "a node has moved to another address");
             }
         }
-        (state.file, state.known, state.text) = (file, known, text);
+        state.file = file;
+        state.known = known;
+        state.text = applied.text().to_string();
         state.unlearned = None;
         self.enter(state, newer);
         self.renamed.notify_one();
@@ -350,10 +353,11 @@ impl State {
         let mut known = self.known.clone();
         known.merge(&saved);
         if known != self.known {
-            let text = known.apply(&self.file)?;
-            *tuning = tuning.reparse(&text).map_err(|error| error.to_string())?;
-            *cluster = Cluster::parse(&text).map_err(|error| error.to_string())?;
-            (self.known, self.text) = (known, text);
+            let applied = self.file.with_members(&known)?;
+            tuning.update(applied.tuning());
+            cluster.clone_from(applied.cluster());
+            self.known = known;
+            self.text = applied.text().to_string();
         }
         Ok(Some(saved))
     }

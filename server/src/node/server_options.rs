@@ -1,7 +1,7 @@
 //! Builds the Redis server's options from the cluster file, and reloads users and certificates.
 
 use super::{NodeError, descriptors};
-use crate::config::{Cluster, DoorConfig, NodeConfig, Restrictions, Tuning};
+use crate::config::{Cluster, ClusterFile, DoorConfig, NodeConfig, Restrictions, Tuning};
 use crate::node::operate::{Access, Unapplied};
 use crate::resp::{Authenticator, Limits, ServerOptions, Tls, TlsFiles};
 use crate::tasks::spawn_blocking;
@@ -96,9 +96,10 @@ impl Follower {
     }
 
     /// Applies the users of a changed cluster file, and reports settings that need a restart.
-    pub fn follow(&mut self, text: &str, newer: &Cluster, tuning: &Tuning) {
-        let (mut newer, mut tuning) = (newer.clone(), tuning.clone());
-        let kept = self.restrictions.keep(text, &mut newer, &mut tuning);
+    pub fn follow(&mut self, file: &ClusterFile) {
+        let mut newer = file.cluster().clone();
+        let mut tuning = file.tuning().clone();
+        let kept = self.restrictions.keep(file.text(), &mut newer, &mut tuning);
         let (newer, tuning) = (&newer, &tuning);
         let is_locked = self.follow_users(newer, tuning);
         self.access.set_users(newer.users_fingerprint_with(tuning));

@@ -8,7 +8,8 @@ use crate::cli::common::Where;
 use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::members::{Change, spread};
 use crate::cli::common::moves::{Move, of_chain, settle};
-use chainring::config::{Cluster, KEY_FILE};
+use chainring::config::KEY_FILE;
+use chainring::internal::ClusterFile;
 use chainring_commands::move_state::{ChainsStatus, Mode, Status};
 use chainring_commands::shard_map::Selection;
 use clap::Args;
@@ -35,7 +36,7 @@ const DRAINING: Duration = Duration::from_secs(3);
 /// Empties the chain, closes it, and forgets its nodes.
 pub fn run(args: &RemoveArgs) -> Result<(), String> {
     let (file, RemoveArgs { chain, to, .. }) = (&args.cluster.file(), args);
-    let cluster = &begin(file, *chain)?.0.cluster.clone();
+    let cluster = &begin(file, *chain)?.0.cluster().clone();
     if to == chain {
         return Err("--to has to name another chain".to_string());
     }
@@ -55,27 +56,27 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
         closed.map_err(|refusal| format!("chain {chain} stays: {}", refusal.why()))?;
         std::thread::sleep(DRAINING);
     }
-    let (change, text) = begin(file, *chain)?;
-    let told = change.commit_unchecked(&text)?;
-    let nodes = Vec::from_iter(change.cluster.nodes_of(*chain).map(|node| node.id.to_string()));
+    let (change, rest) = begin(file, *chain)?;
+    let told = change.commit_unchecked(&rest)?;
+    let nodes = Vec::from_iter(change.cluster().nodes_of(*chain).map(|node| node.id.to_string()));
     say!("Chain {chain} is removed from {}.\n{}", file.display(), spread(told));
     say!("Its nodes ({}) stop, and their directories can be deleted.", nodes.join(", "));
     Ok(())
 }
 
-/// Asks the running nodes for their members. Returns the cluster file's text without the chain, if
+/// Asks the running nodes for their members. Returns the cluster file without the chain, if
 /// that is still the last one.
-fn begin(file: &Path, chain: u32) -> Result<(Change<'_>, String), String> {
+fn begin(file: &Path, chain: u32) -> Result<(Change<'_>, ClusterFile), String> {
     let change = Change::begin(file)?;
-    let text = Cluster::remove_chain(&change.text, chain)?;
-    let mut others = change.cluster.nodes.iter().filter(|node| node.chain != chain);
+    let rest = change.file.without_chain(chain)?;
+    let mut others = change.cluster().nodes.iter().filter(|node| node.chain != chain);
     if !others.any(|node| change.known.answers(node.id)) {
         return Err(format!(
             "chain {chain} stays, because no other chain's node has sent its list of nodes. They \
              must run, and this needs their {KEY_FILE} and their UDP ports"
         ));
     }
-    Ok((change, text))
+    Ok((change, rest))
 }
 
 /// Returns whether the last chain does not answer, and all others agree that it has no keys and is

@@ -3,6 +3,7 @@
 
 use chainring::address::Address;
 use chainring::config::{Addresses, Cluster, NodeConfig, Tuning, UNRESOLVED};
+use chainring::internal::ClusterFile;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
@@ -10,8 +11,9 @@ use std::sync::{Mutex, PoisonError};
 static ALL: Mutex<BTreeMap<(u32, u32), Addresses>> = Mutex::new(BTreeMap::new());
 
 /// Keeps the names of a cluster file.
-pub(super) fn remember(cluster: &Cluster, tuning: &Tuning) {
-    let named = cluster.nodes.iter().map(|node| ((node.id, node.replica), tuning.addresses(node)));
+pub fn remember(file: &ClusterFile) {
+    let nodes = file.cluster().nodes.iter();
+    let named = nodes.map(|node| ((node.id, node.replica), file.tuning().addresses(node)));
     ALL.lock().unwrap_or_else(PoisonError::into_inner).extend(named);
 }
 

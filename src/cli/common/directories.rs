@@ -1,6 +1,7 @@
 //! The data directories on this machine, and the stores that interrupted commands left in them.
 
-use chainring::config::{Cluster, NodeConfig, Tuning};
+use chainring::config::{Cluster, NodeConfig};
+use chainring::internal::ClusterFile;
 use chainring::members::Members;
 use chainring::node::stores;
 use chainring_runtime::internal::create_dir_durably;
@@ -33,18 +34,19 @@ pub fn number(dir: &Path) -> Option<u32> {
 /// Creates a node's stores, and returns their identity. The list of members is written last, so
 /// stores that have one are complete.
 pub fn create_stores(
-    (cluster, tuning): (&Cluster, &Tuning),
+    file: &ClusterFile,
     node: &NodeConfig,
     base: &Path,
     command: &str,
 ) -> Result<String, String> {
+    let cluster = file.cluster();
     let dir = node.directory(base);
     if !stores::is_initialised(cluster, node, base) {
         set_creator(cluster, &dir, command)?;
     }
-    let identity = stores::init_with(cluster, tuning, node, base);
+    let identity = stores::init_with(cluster, file.tuning(), node, base);
     let identity = identity.map_err(|error| error.to_string())?.to_string();
-    Members::of(cluster, tuning).record_store(node.id, &identity, &dir)?;
+    file.members().record_store(node.id, &identity, &dir)?;
     Ok(identity)
 }
 

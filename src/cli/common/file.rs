@@ -1,8 +1,9 @@
 //! Finds, locks and reads the cluster file, with the same error messages for all commands.
 
 use super::addresses;
-use chainring::config::{Cluster, ConfigError, Tuning};
+use chainring::config::{self, Cluster, ConfigError};
 use chainring::files;
+use chainring::internal::ClusterFile;
 use std::fs::File;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -53,30 +54,30 @@ pub fn lock(file: &Path) -> Result<File, String> {
     Ok(directory)
 }
 
+/// Reads the nodes and settings of a cluster file.
+pub fn read(path: &Path) -> Result<Cluster, String> {
+    Ok(load(path)?.cluster().clone())
+}
+
 /// Reads a cluster file.
-pub fn read(file: &Path) -> Result<Cluster, String> {
-    read_text(file).map(|(_, cluster)| cluster)
+pub fn load(path: &Path) -> Result<ClusterFile, String> {
+    let failed = |source| ConfigError::Read { path: path.to_path_buf(), source };
+    parse(files::read_text(path).map_err(|error| explain(&failed(error), path))?, path)
 }
 
-/// Parses `text` as the contents of `file`.
-pub fn parse(text: &str, file: &Path) -> Result<Cluster, String> {
-    let cluster = Cluster::parse(text).map_err(|error| explain(&error, file))?;
-    addresses::remember(&cluster, &Tuning::parse(text).map_err(|error| explain(&error, file))?);
-    Ok(placed(cluster, file))
-}
-
-/// Makes the cluster's certificate paths absolute.
-fn placed(cluster: Cluster, file: &Path) -> Cluster {
+/// Parses `text` as the contents of `path`, and makes the certificates' paths absolute.
+pub fn parse(text: String, path: &Path) -> Result<ClusterFile, String> {
+    let file = ClusterFile::parse(text).map_err(|error| explain(&error, path))?;
+    addresses::remember(&file);
     // Where there is no current directory, relative paths would lead nowhere either way.
-    let base = std::path::absolute(base_of(file)).unwrap_or_default();
-    Cluster { tls: cluster.tls.map(|tls| tls.at(&base)), ..cluster }
+    Ok(file.in_directory(&std::path::absolute(base_of(path)).unwrap_or_default()))
 }
 
-/// Reads a cluster file, and its text.
-pub fn read_text(file: &Path) -> Result<(String, Cluster), String> {
-    let failed = |source| ConfigError::Read { path: file.to_path_buf(), source };
-    let text = files::read_text(file).map_err(|error| explain(&failed(error), file))?;
-    parse(&text, file).map(|cluster| (text, cluster))
+/// Replaces a cluster file.
+pub fn save(path: &Path, file: &ClusterFile) -> Result<(), String> {
+    addresses::remember(file);
+    let written = config::write(path, file.text());
+    written.map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 
 /// The directory of a cluster file.

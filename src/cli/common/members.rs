@@ -4,9 +4,11 @@
 //! That needs the cluster's key, and a way to the nodes' UDP ports. Without them a command has the
 //! file alone.
 
+use super::addresses;
 use super::file::{self, base_of};
 use chainring::address::Address;
-use chainring::config::{self, Cluster, KEY_FILE, KeysError, NodeConfig, Tuning};
+use chainring::config::{self, Cluster, KEY_FILE, KeysError, NodeConfig};
+use chainring::internal::ClusterFile;
 use chainring::members::{Members, Remote};
 use chainring_runtime::transport::Requester;
 use std::path::{Path, PathBuf};
@@ -33,20 +35,19 @@ pub struct Known {
 }
 
 impl Known {
-    /// Fetches the member list of each node in `text`, the contents of `file`.
-    pub fn ask(file: &Path, text: &str) -> Result<Self, String> {
-        Self::within(file, text, LONGEST)
+    /// Fetches the member list of each node in `file`, which was read from `path`.
+    pub fn ask(path: &Path, file: &ClusterFile) -> Self {
+        Self::within(path, file, LONGEST)
     }
 
     /// Like [`Self::ask`], but waits only for `grace` after the first answer.
-    fn within(file: &Path, text: &str, grace: Duration) -> Result<Self, String> {
-        let cluster = file::parse(text, file)?;
-        let tuning = Tuning::parse(text).map_err(|error| file::explain(&error, file))?;
-        let mut members = Members::of(&cluster, &tuning);
-        let keys = cluster.keys(base_of(file)).unwrap_or_default();
+    fn within(path: &Path, file: &ClusterFile, grace: Duration) -> Self {
+        let cluster = file.cluster();
+        let mut members = file.members();
+        let keys = cluster.keys(base_of(path)).unwrap_or_default();
         let (answer, answers) = mpsc::sync_channel(cluster.nodes.len());
         for node in cluster.nodes.iter().filter(|_| !keys.is_empty()) {
-            let (id, udp) = (node.id, tuning.addresses(node).udp);
+            let (id, udp) = (node.id, file.tuning().addresses(node).udp);
             let (requester, answer) = (Requester::new(keys.clone()), answer.clone());
             // The thread is not joined, since a name lookup may block for long.
             std::thread::spawn(move || {
@@ -63,13 +64,13 @@ impl Known {
         }
         answering.sort_by_key(|(id, _)| *id);
         answering.iter().for_each(|(_, remote)| members.merge(remote.members()));
-        Ok(Known { members, answering })
+        Known { members, answering }
     }
 
-    /// Returns the text of the cluster file, updated from the merged list.
-    pub fn applied_to(&self, file: &Path, text: &str) -> Result<String, String> {
-        self.members.apply(text).map_err(|why| {
-            format!("{} does not fit the nodes that the cluster knows: {why}", file.display())
+    /// Returns the cluster file, updated from the merged list.
+    fn applied_to(&self, path: &Path, file: &ClusterFile) -> Result<ClusterFile, String> {
+        file.with_members(&self.members).inspect(addresses::remember).map_err(|why| {
+            format!("{} does not fit the nodes that the cluster knows: {why}", path.display())
         })
     }
 
@@ -106,11 +107,11 @@ impl Known {
 }
 
 /// Reads a cluster file, and applies the running nodes' member lists in memory only.
-pub fn current(file: &Path) -> Result<Cluster, String> {
-    let (text, cluster) = file::read_text(file)?;
+pub fn current(path: &Path) -> Result<Cluster, String> {
+    let file = file::load(path)?;
     // If the lists conflict with the file, use the file alone. `status` reports the difference.
-    let applied = Known::within(file, &text, GRACE)?.members.apply(&text);
-    applied.map_or(Ok(cluster), |text| file::parse(&text, file))
+    let applied = Known::within(path, &file, GRACE).applied_to(path, &file);
+    Ok(applied.unwrap_or(file).cluster().clone())
 }
 
 /// Gets a cluster file from the node at this address, or what it lacks if it exists. Returns its
@@ -129,12 +130,12 @@ pub fn fetch(file: &Path, from: &Address) -> Result<PathBuf, String> {
         )
     })?;
     let _lock = file.exists().then(|| file::lock(file)).transpose()?;
-    let text = if file.exists() { file::read_text(file)?.0 } else { remote.file()? };
-    if !remote.is_of(&Members::of_file(&text)?) {
+    let own = if file.exists() { file::load(file)? } else { file::parse(remote.file()?, file)? };
+    if !remote.is_of(&own.members()) {
         return Err(format!("{} describes another cluster than that at {from}", file.display()));
     }
-    write(file, &remote.members().apply(&text)?)?;
-    if file::read(file).is_ok_and(|cluster| !cluster.users.is_empty()) {
+    file::save(file, &own.with_members(remote.members())?)?;
+    if !own.cluster().users.is_empty() {
         file::open_to_all(file).inspect(|note| say!("{note}"));
     }
     Ok(file.to_path_buf())
@@ -142,12 +143,11 @@ pub fn fetch(file: &Path, from: &Address) -> Result<PathBuf, String> {
 
 /// A change of the nodes of a cluster, under the lock of its file.
 pub struct Change<'a> {
-    file: &'a Path,
+    path: &'a Path,
     _lock: std::fs::File,
     pub known: Known,
-    /// The file's text, updated from the running nodes' member lists.
-    pub text: String,
-    pub cluster: Cluster,
+    /// The file, updated from the running nodes' member lists.
+    pub file: ClusterFile,
     /// The cluster as the file had it.
     pub as_read: Cluster,
 }
@@ -155,64 +155,64 @@ pub struct Change<'a> {
 impl<'a> Change<'a> {
     /// Locks a cluster file, asks its nodes, and writes into it what it lacks. That completes a
     /// command that was interrupted after it had told a node.
-    pub fn begin(file: &'a Path) -> Result<Self, String> {
-        let lock = file::lock(file)?;
-        let (mut text, as_read) = file::read_text(file)?;
+    pub fn begin(path: &'a Path) -> Result<Self, String> {
+        let lock = file::lock(path)?;
+        let mut file = file::load(path)?;
+        let as_read = file.cluster().clone();
         loop {
-            let known = Known::ask(file, &text)?;
-            let applied = known.applied_to(file, &text)?;
-            if applied == text {
-                let cluster = file::parse(&text, file)?;
+            let known = Known::ask(path, &file);
+            let applied = known.applied_to(path, &file)?;
+            if applied.text() == file.text() {
                 if !known.answering.is_empty() {
-                    write(file, &text)?; // also shows that the file can take the change
+                    file::save(path, &file)?; // also shows that the file can take the change
                 }
-                return Ok(Change { file, _lock: lock, known, text, cluster, as_read });
+                return Ok(Change { path, _lock: lock, known, file, as_read });
             }
-            text = applied; // it may name nodes that were not asked yet
+            file = applied; // it may name nodes that were not asked yet
         }
+    }
+
+    pub fn cluster(&self) -> &Cluster {
+        self.file.cluster()
     }
 
     /// Returns whether a node of this number was removed earlier.
     pub fn has_removed(&self, id: u32) -> bool {
-        self.cluster.node(id).is_err() && (1..=self.cluster.given_out.node).contains(&id)
+        self.cluster().node(id).is_err() && (1..=self.cluster().given_out.node).contains(&id)
     }
 
-    /// Writes `text` to the file, and tells the running nodes. Nodes missing from `text` are
-    /// forgotten. Returns how many nodes accepted the change.
+    /// Tells the running nodes of a newer file, and writes it. Nodes that it lacks are forgotten.
+    /// Returns how many nodes accepted the change.
     ///
     /// # Errors
     /// When the file cannot be written, or the nodes refuse the change.
-    pub fn commit(&self, text: &str) -> Result<usize, String> {
-        let (members, has_removal) = self.members_of(text)?;
+    pub fn commit(&self, newer: &ClusterFile) -> Result<usize, String> {
+        let (members, has_removal) = self.members_of(newer);
         let told = self.known.tell(&members, has_removal)?;
-        write(self.file, text).map(|()| told)
+        file::save(self.path, newer).map(|()| told)
     }
 
-    /// Commits a text that lacks a chain without keys. Its nodes run, and need no check. They exit
+    /// Commits a file that lacks a chain without keys. Its nodes run, and need no check. They exit
     /// when they hear of it, so the first of the remaining nodes has to take it before.
-    pub fn commit_unchecked(&self, text: &str) -> Result<usize, String> {
-        let (newer, members) = (file::parse(text, self.file)?, self.members_of(text)?.0);
-        let mut remaining = self.known.answering.iter().filter(|(id, _)| newer.node(*id).is_ok());
-        if let Some((id, first)) = remaining.next() {
+    pub fn commit_unchecked(&self, newer: &ClusterFile) -> Result<usize, String> {
+        let (members, _) = self.members_of(newer);
+        let remains = |(id, _): &&(u32, Remote)| newer.cluster().node(*id).is_ok();
+        if let Some((id, first)) = self.known.answering.iter().find(remains) {
             let taken = first.relay(&members);
             taken.map_err(|why| format!("node {id} does not take the change: {why}"))?;
         }
         let told = self.known.relay(&members);
-        write(self.file, text).map(|()| told)
+        file::save(self.path, newer).map(|()| told)
     }
 
-    /// Returns the members of a new text, and whether it forgets any node.
-    fn members_of(&self, text: &str) -> Result<(Members, bool), String> {
-        let (newer, mut members) = (file::parse(text, self.file)?, Members::of_file(text)?);
-        let is_gone = |node: &&NodeConfig| newer.node(node.id).is_err();
-        let gone: Vec<_> = self.cluster.nodes.iter().filter(is_gone).collect();
+    /// Returns the members of a newer file, and whether it forgets any node.
+    fn members_of(&self, newer: &ClusterFile) -> (Members, bool) {
+        let mut members = newer.members();
+        let is_gone = |node: &&NodeConfig| newer.cluster().node(node.id).is_err();
+        let gone: Vec<_> = self.cluster().nodes.iter().filter(is_gone).collect();
         gone.iter().for_each(|node| members.forget(node));
-        Ok((members, !gone.is_empty()))
+        (members, !gone.is_empty())
     }
-}
-
-fn write(file: &Path, text: &str) -> Result<(), String> {
-    config::write(file, text).map_err(|error| format!("cannot write {}: {error}", file.display()))
 }
 
 /// Describes for the user how far a change has spread, given that `told` nodes accepted it.

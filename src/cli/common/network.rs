@@ -65,7 +65,8 @@ impl Simulation {
             // An editor may be replacing the file.
             _ => return Ok(()),
         }
-        let cluster = file::parse(&self.text, &self.cluster_file)?;
+        let file = file::parse(self.text.clone(), &self.cluster_file)?;
+        let cluster = file.cluster();
         let mut nodes = cluster.nodes.iter();
         if let Some(far) = nodes.find(|it| !(it.udp.is_ipv4() && it.udp.ip().is_loopback())) {
             return Err(format!(
@@ -74,7 +75,7 @@ impl Simulation {
                 self.cluster_file.display()
             ));
         }
-        self.links.lay(&cluster)?;
+        self.links.lay(cluster)?;
         for node in &cluster.nodes {
             let text = self.links.rewrite(node.id, &self.text)?;
             let path = own_file(&self.cluster_file, node.id);

@@ -9,6 +9,7 @@ use super::file::{base_of, explain};
 use super::members::Change;
 use chainring::address::Address;
 use chainring::config::{Addresses, Cluster, NodeConfig, Tuning, UNRESOLVED};
+use chainring::internal::ClusterFile;
 use chainring::local::ports::somewhere;
 use chainring::members::Members;
 use clap::Args;
@@ -63,7 +64,7 @@ impl Added {
         command: &str,
         is_wanted: impl Fn(&NodeConfig) -> bool,
     ) -> Option<Self> {
-        let cluster = &change.cluster;
+        let cluster = change.cluster();
         let node = cluster.nodes.iter().find(|node| {
             let dir = node.directory(base_of(file));
             let list = directories::unused_list(cluster, &dir);
@@ -77,20 +78,20 @@ impl Added {
 }
 
 impl Newcomer {
-    /// Creates the node's stores, records `command` as their creator, and commits `text` with the
+    /// Creates the node's stores, records `command` as their creator, and commits `before` with the
     /// node's table added.
     pub fn add(
         &self,
         file: &Path,
         change: &Change<'_>,
-        text: &str,
+        before: &ClusterFile,
         command: &str,
     ) -> Result<Added, String> {
         let (base, wrong) = (base_of(file), |error| explain(&error, file));
-        let cluster = Cluster::parse(text).map_err(wrong)?;
-        self.zone.iter().try_for_each(|_| super::chains::allow_zone(&cluster))?;
-        let mut addresses = self.addresses(&cluster, &Tuning::parse(text).map_err(wrong)?)?;
-        let mut node = match self.take_leftovers(&cluster, base)? {
+        let cluster = before.cluster();
+        self.zone.iter().try_for_each(|_| super::chains::allow_zone(cluster))?;
+        let mut addresses = self.addresses(cluster, before.tuning())?;
+        let mut node = match self.take_leftovers(cluster, base)? {
             Some((node, earlier)) => {
                 addresses.moves = earlier.moves;
                 addresses.moves += u32::from(addresses != earlier);
@@ -101,21 +102,21 @@ impl Newcomer {
                 cluster.newcomer(self.chain, UNRESOLVED, UNRESOLVED, base, gap)?
             }
         };
-        let (grown, draft) = Cluster::append_at(text, &node, addresses.clone()).map_err(wrong)?;
-        let (tuning, dir) = (Tuning::parse(&draft).map_err(wrong)?, node.directory(base));
+        let draft = before.with_node(&node, addresses.clone()).map_err(wrong)?;
+        let dir = node.directory(base);
         // The file is written last, so that every node in it has stores.
         if let Some(identity) = &node.store {
-            directories::set_creator(&grown, &dir, command)?;
-            Members::of(&grown, &tuning).record_store(node.id, identity, &dir)?;
+            directories::set_creator(draft.cluster(), &dir, command)?;
+            draft.members().record_store(node.id, identity, &dir)?;
         } else {
-            node.store = Some(directories::create_stores((&grown, &tuning), &node, base, command)?);
+            node.store = Some(directories::create_stores(&draft, &node, base, command)?);
         }
-        let (cluster, text) = Cluster::append_at(text, &node, addresses).map_err(wrong)?;
-        let told = change.commit(&text).map_err(|why| {
+        let grown = before.with_node(&node, addresses).map_err(wrong)?;
+        let told = change.commit(&grown).map_err(|why| {
             format!("{why}. The next attempt reuses or removes the stores in {}", dir.display())
         })?;
-        let node = cluster.node(node.id).map_err(wrong)?.clone();
-        Ok(Added { cluster, node, told })
+        let node = grown.cluster().node(node.id).map_err(wrong)?.clone();
+        Ok(Added { cluster: grown.cluster().clone(), node, told })
     }
 
     /// Returns the node that an interrupted command has created, if it can still join. Removes the
@@ -169,25 +170,24 @@ impl Newcomer {
     }
 }
 
-/// Returns the text of a cluster file with one more chain. With `is_local`, it creates the stores
-/// of that chain's nodes.
+/// Returns a cluster file with one more chain. With `is_local`, it creates the stores of that
+/// chain's nodes.
 pub fn add_chain(
-    file: &Path,
-    text: &str,
+    path: &Path,
+    before: &ClusterFile,
     addresses: Vec<Addresses>,
     coordinators: usize,
     is_local: bool,
-) -> Result<String, String> {
-    let (base, wrong) = (base_of(file), |error| explain(&error, file));
-    let mut text =
-        Cluster::add_chain(text, addresses, coordinators, (base, fastrand::u32(..GAPS)))?;
-    let (cluster, tuning) =
-        (Cluster::parse(&text).map_err(wrong)?, Tuning::parse(&text).map_err(wrong)?);
-    for node in cluster.nodes_of(cluster.chains().count() as u32).filter(|_| is_local) {
-        let identity = directories::create_stores((&cluster, &tuning), node, base, "init")?;
-        text = Cluster::with_store(&text, node.id, &identity)?;
+) -> Result<ClusterFile, String> {
+    let base = base_of(path);
+    let draft = before.with_chain(addresses, coordinators, (base, fastrand::u32(..GAPS)))?;
+    let chain = draft.cluster().chains().count() as u32;
+    let mut file = draft.clone();
+    for node in draft.cluster().nodes_of(chain).filter(|_| is_local) {
+        let identity = directories::create_stores(&draft, node, base, "init")?;
+        file = file.with_store(node.id, &identity)?;
     }
-    Ok(text)
+    Ok(file)
 }
 
 /// Returns the host of `udp` with the client port that all nodes use, if it is free there.

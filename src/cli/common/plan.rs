@@ -2,7 +2,7 @@
 //! from then on only read.
 
 use crate::cli::common::directories;
-use crate::cli::common::file::{CLUSTER_FILE, explain, read_text};
+use crate::cli::common::file::{CLUSTER_FILE, load};
 use chainring::config::{
     Cluster, DoorConfig, GivenOut, KEY_FILE, NodeConfig, PerChain, Protocol, RingConfig,
     TimeoutsConfig, Tuning, write,
@@ -83,10 +83,11 @@ impl Plan {
         }
         let file = dir.join(CLUSTER_FILE);
         if file.exists() {
-            let (text, cluster) = read_text(&file)?;
-            let tuning = Tuning::parse(&text).map_err(|error| explain(&error, &file))?;
+            let existing = load(&file)?;
+            let cluster = existing.cluster().clone();
+            let tuning = existing.tuning();
             if self.cluster_mode && !tuning.has_cluster_mode()
-                || self.zones.is_some() && cluster.zones(&tuning).is_empty()
+                || self.zones.is_some() && cluster.zones(tuning).is_empty()
             {
                 return Err(format!(
                     "--cluster-mode and --zones apply only to a new cluster, and {} holds one \

@@ -20,7 +20,7 @@ const DECISION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the node's chain or ring, if the node may be removed from it.
 pub fn check<'a>(change: &'a Change<'_>, node: &NodeConfig) -> Result<Group<'a>, String> {
-    let cluster = &change.cluster;
+    let cluster = change.cluster();
     if change.known.answers(node.id) || is_running(cluster, node)? {
         return Err(explain_objection(Objection::Running, cluster, node));
     }

@@ -1,11 +1,12 @@
 //! Gives a new cluster the placement of keys that a backup records, by moves of no keys.
 
 use crate::cli::common::chains::{self, Refusal};
-use crate::cli::common::file::{CLUSTER_FILE, parse, read_text};
+use crate::cli::common::file;
 use crate::cli::common::machines::on_this_machine;
 use crate::cli::common::moves::{Move, settle, wait};
 use crate::cli::common::newcomer::add_chain;
-use chainring::config::{self, Cluster};
+use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use chainring::local::ports::somewhere;
 use chainring_commands::move_state::Mode;
 use chainring_commands::shard_map::{Rule, Selection, ShardMap};
@@ -14,51 +15,34 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::time::Duration;
 
-/// Adds chains of three nodes to the new cluster in `dir`, until it has `count`.
-pub fn add_chains(dir: &Path, count: u32) -> Result<Cluster, String> {
-    let file = &dir.join(CLUSTER_FILE);
-    let (mut text, mut cluster) = read_text(file)?;
-    while (cluster.chains().count() as u32) < count {
-        text = add_chain(file, &text, on_this_machine(&cluster, vec![None; 3])?, 3, true)?;
-        cluster = parse(&text, file)?;
-        write(file, &text)?;
+/// Reads the file of a new cluster, and adds chains of three nodes until it has `count`. The result
+/// has no `cluster-mode`, which would keep prefixes from moving.
+pub fn with_chains(path: &Path, count: u32) -> Result<ClusterFile, String> {
+    let mut file = file::load(path)?.with_cluster_mode(false)?;
+    while (file.cluster().chains().count() as u32) < count {
+        file = add_chain(path, &file, on_this_machine(file.cluster(), vec![None; 3])?, 3, true)?;
     }
-    Ok(cluster)
+    Ok(file)
 }
 
-/// Sets or removes `cluster-mode` in the file of the new cluster in `dir`.
-pub fn set_cluster_mode(dir: &Path, is_on: bool) -> Result<(), String> {
-    const LINE: &str = "cluster-mode = true\n";
-    let file = &dir.join(CLUSTER_FILE);
-    let text = read_text(file)?.0.replace(LINE, "");
-    let line = if is_on { LINE } else { "" };
-    write(file, &text.replacen("\nprotocol = ", &format!("\n{line}protocol = "), 1))
-}
-
-/// Gives the new cluster in `dir` other ports for clients, so that none reaches it while it fills.
-/// Returns that cluster, and the file's earlier text.
-pub fn hide(dir: &Path, cluster: &Cluster) -> Result<(Cluster, String), String> {
-    let file = &dir.join(CLUSTER_FILE);
-    let (text, mut taken) = (read_text(file)?.0, Vec::new());
-    let mut hidden = text.clone();
-    for node in &cluster.nodes {
-        let free = somewhere(|port| match cluster.nodes.iter().any(|it| it.resp.port() == port) {
+/// Gives a new cluster other ports for clients, so that none reaches it while it fills.
+pub fn hidden(file: &ClusterFile) -> Result<ClusterFile, String> {
+    let nodes = &file.cluster().nodes;
+    let mut hidden = file.clone();
+    let mut taken = Vec::new();
+    for node in nodes {
+        let free = somewhere(|port| match nodes.iter().any(|it| it.resp.port() == port) {
             true => Err(ErrorKind::AddrInUse.into()),
             false => TcpListener::bind((node.resp.ip(), port)),
         });
         let free = free.and_then(|listener| Ok((listener.local_addr()?, listener)));
         let (address, listener) = free.map_err(|error| format!("no port is free: {error}"))?;
-        hidden =
-            hidden.replace(&format!("resp = \"{}\"", node.resp), &format!("resp = \"{address}\""));
+        let mut addresses = file.tuning().addresses(node);
+        addresses.resp = address.into();
+        hidden = hidden.with_addresses(node.id, &addresses)?;
         taken.push(listener);
     }
-    write(file, &hidden)?;
-    Ok((parse(&hidden, file)?, text))
-}
-
-/// Replaces a cluster file.
-pub fn write(file: &Path, text: &str) -> Result<(), String> {
-    config::write(file, text).map_err(|error| format!("cannot write {}: {error}", file.display()))
+    Ok(hidden)
 }
 
 /// Repeats the moves that have led to `map`, or says why the cluster cannot have that placement. In

@@ -13,7 +13,7 @@ use super::staging::Staging;
 use super::writes::Writes;
 use super::{has_keys, placement, write};
 use crate::cli::common::archive::Archive;
-use crate::cli::common::file::{CLUSTER_FILE, USUAL_DIR, find, read};
+use crate::cli::common::file::{self, CLUSTER_FILE, USUAL_DIR, find, read};
 use crate::cli::common::keys::DATABASES;
 use crate::cli::common::pages::{self, PATIENCE};
 use crate::cli::common::plan::{Plan, ProtocolName};
@@ -119,24 +119,24 @@ fn create(
     let mut source = Source::of(archive, plan.protocol)?;
     let staging = Staging::create(dir).map_err(failed)?;
     let built = staging.cluster();
-    let cluster = draft
-        .settle(&built)
-        .and_then(|_| placement::set_cluster_mode(&built, false))
-        .and_then(|()| placement::add_chains(&built, chains))
-        .map_err(nothing)?;
-    let (cluster, text) = placement::hide(&built, &cluster).map_err(nothing)?;
+    let path = built.join(CLUSTER_FILE);
+    draft.settle(&built).map_err(nothing)?;
+    let grown = placement::with_chains(&path, chains).map_err(nothing)?;
+    let hidden = placement::hidden(&grown).map_err(nothing)?;
+    file::save(&path, &hidden).map_err(nothing)?;
+    let cluster = hidden.cluster();
     let mut processes = Processes::new(&built, How::default());
     // The new cluster has no users, whichever the environment names for the old one.
     login::go_without();
     let ids = cluster.nodes.iter().map(|node| node.id);
-    let filled = processes.start(ids).and_then(|()| source.fill(&cluster, false));
+    let filled = processes.start(ids).and_then(|()| source.fill(cluster, false));
     let has_stopped = processes.stop();
     filled.map_err(nothing)?;
     if !has_stopped {
         return Err(nothing("a node of the new cluster has failed".to_string()));
     }
-    placement::write(&built.join(CLUSTER_FILE), &text).map_err(nothing)?;
-    placement::set_cluster_mode(&built, cluster_mode).map_err(nothing)?;
+    let last = grown.with_cluster_mode(cluster_mode).map_err(nothing)?;
+    file::save(&path, &last).map_err(nothing)?;
     staging.finish().map_err(failed)
 }
 

@@ -1,9 +1,10 @@
 //! Finds the node that `--id` or `--host` names, also if the cluster file is older than that node.
 
-use crate::cli::common::file::{self, base_of, explain};
+use crate::cli::common::file::{self, base_of};
 use crate::cli::common::members::Known;
-use crate::cli::common::{Where, directories};
+use crate::cli::common::{Where, addresses, directories};
 use chainring::config::{Cluster, NodeConfig, Tuning};
+use chainring::internal::ClusterFile;
 use chainring::members::Members;
 use chainring::node::stores;
 use clap::Args;
@@ -24,8 +25,7 @@ pub struct WhichNode {
 
 /// A node, and a version of the cluster file that has it.
 pub struct Identified {
-    pub cluster: Cluster,
-    pub tuning: Tuning,
+    pub file: ClusterFile,
     pub node: NodeConfig,
 }
 
@@ -33,13 +33,16 @@ impl WhichNode {
     /// Looks for a node with stores on this machine: in the file, then in the lists that nodes have
     /// saved here, then in those of the running nodes. Without one, the file decides.
     pub fn identify(&self, config: &Path) -> Result<Identified, String> {
-        let ((text, cluster), base) = (file::read_text(config)?, base_of(config));
-        let is_here = |it: &Identified| stores::is_initialised(&it.cluster, &it.node, base);
+        let file = file::load(config)?;
+        let cluster = file.cluster();
+        let base = base_of(config);
+        let is_here = |it: &Identified| stores::is_initialised(it.file.cluster(), &it.node, base);
         let in_list = |list: &Members| {
-            list.apply(&text).and_then(|text| self.find(&text, config)).ok().filter(is_here)
+            file.with_members(list).and_then(|file| self.find(file, config)).ok().filter(is_here)
         };
-        let (in_file, mut list) = (self.find(&text, config), Members::of_file(&text)?);
-        let mut newer = directories::all(&cluster, base);
+        let in_file = self.find(file.clone(), config);
+        let mut list = file.members();
+        let mut newer = directories::all(cluster, base);
         newer.retain(|dir| cluster.nodes.iter().all(|node| node.directory(base) != *dir));
         if newer.is_empty() || in_file.is_ok() && self.id.is_some() {
             return in_file;
@@ -51,18 +54,18 @@ impl WhichNode {
         if in_file.as_ref().is_ok_and(|it| is_here(it) && !list.has_forgotten(&it.node)) {
             return in_file;
         }
-        let asked = || in_list(&Known::ask(config, &text).ok()?.members);
+        let asked = || in_list(&Known::ask(config, &file).members);
         in_list(&list).or_else(asked).map_or(in_file, Ok)
     }
 
-    fn find(&self, text: &str, config: &Path) -> Result<Identified, String> {
-        let cluster = file::parse(text, config)?;
-        let tuning = Tuning::parse(text).map_err(|error| explain(&error, config))?;
+    fn find(&self, file: ClusterFile, config: &Path) -> Result<Identified, String> {
+        addresses::remember(&file);
+        let cluster = file.cluster();
         let node = match &self.host {
-            Some(host) => at_host(&cluster, &tuning, host, config)?,
+            Some(host) => at_host(cluster, file.tuning(), host, config)?,
             None => cluster.node(self.id.unwrap_or(0)).map_err(|error| error.to_string())?,
         };
-        Ok(Identified { node: node.clone(), cluster, tuning })
+        Ok(Identified { node: node.clone(), file })
     }
 }
 

@@ -405,12 +405,12 @@ impl System {
 
 /// Lays links between the nodes of the cluster in `dir`, and gives each node its file.
 fn connect(network: Network, processes: &Processes, dir: &Path) -> Result<Links, String> {
-    let (text, cluster) = file::read_text(&dir.join(CLUSTER_FILE))?;
+    let shared = file::load(&dir.join(CLUSTER_FILE))?;
     let links = Links::over(Some(network), fastrand::u64(..))?;
-    links.lay(&cluster)?;
-    for node in &cluster.nodes {
+    links.lay(shared.cluster())?;
+    for node in &shared.cluster().nodes {
         let file = processes.own_file(node.id);
-        let written = config::write(&file, &links.rewrite(node.id, &text)?);
+        let written = config::write(&file, &links.rewrite(node.id, shared.text())?);
         written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
     }
     Ok(links)

@@ -178,7 +178,7 @@ impl Nodes {
                 true => {
                     self.write_cluster_file(own, &self.links.file_of(node.id, &self.cluster)?)?
                 }
-                false => write(own, &file::read_text(&self.dir.join(CLUSTER_FILE))?.0)?,
+                false => write(own, file::load(&self.dir.join(CLUSTER_FILE))?.text())?,
             }
         }
         self.doors.set(&self.cluster);

@@ -1,7 +1,7 @@
 //! Records a protocol's actors in a trace, and rebuilds them from the trace's header for replay.
 
 use super::{Protocol, StoreOf, actors_with};
-use crate::config::{Cluster, Tuning};
+use crate::config::ClusterFile;
 use chainring_commands::limits::Memory;
 use chainring_model::kv::OpId;
 use chainring_model::session::Sessions;
@@ -44,15 +44,16 @@ impl<P: Protocol> Traced for Trace<P> {
     }
 
     fn actors(node: u32, file: &str) -> Result<Vec<Made<P::Actor>>, String> {
-        let cluster = Cluster::parse(file).map_err(|error| error.to_string())?;
+        let file = ClusterFile::parse(file.to_string()).map_err(|error| error.to_string())?;
+        let cluster = file.cluster();
         if cluster.protocol.name() != P::NAME {
             return Err(format!("it is not from a {}, as the first trace is", P::NAME));
         }
         let node = cluster.node(node).map_err(|error| error.to_string())?;
-        let tuning = Tuning::parse(file).map_err(|error| error.to_string())?;
+        let tuning = file.tuning();
         let deadline = tuning.explicit_deadline().unwrap_or(LEGACY_DEADLINE);
         let memory = tuning.limits.and_then(|it| it.memory).map(Memory);
-        let actors = actors_with::<P>(&cluster, &tuning, node, deadline, memory).into_iter();
+        let actors = actors_with::<P>(cluster, tuning, node, deadline, memory).into_iter();
         Ok(actors.map(|(config, actor)| (config.id, actor, config.client)).collect())
     }
 
