@@ -176,7 +176,7 @@ impl ObserverState {
 
 /// What the log and `status` say of a node that stays out of its chain.
 pub(super) const SLOW_DISK: &str = "stays out of its chain unless that lacks copies, because its \
-    disk takes longer to sync than the timeout `suspect`: mend the disk, or raise that timeout";
+    disk syncs too slowly for the timeout `suspect`: mend the disk, or raise that timeout";
 
 impl Status {
     /// Records whether a slow disk keeps the replica out, and logs when that begins.

@@ -81,6 +81,7 @@ fn ask_for_report(site: &Site<'_>, connection: &mut Connection) -> Option<()> {
         record.views.entry(chain).or_default().push((site.now(), newest));
     }
     let chains = status["gateways"].as_array().map_or(1, Vec::len);
+    record.first_chain_reports.extend((chain == 1).then(|| site.now()));
     record.reports.insert(id, Report { view: own, chains });
     Some(())
 }

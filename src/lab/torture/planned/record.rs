@@ -181,6 +181,8 @@ pub struct Record {
     pub views: BTreeMap<u32, Vec<(Duration, View)>>,
     /// Each node's latest report.
     pub reports: BTreeMap<u32, Report>,
+    /// When the first chain's nodes have reported.
+    pub first_chain_reports: Vec<Duration>,
     /// When each node has served a write and a read, or has refused the write for a full disk.
     pub served: BTreeMap<u32, Vec<Duration>>,
     /// When each node has acknowledged a write of the hot key, if the plan has one.

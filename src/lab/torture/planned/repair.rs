@@ -213,15 +213,17 @@ fn check_agreement(site: &Site<'_>) {
     let chains = BTreeSet::from_iter(record.listed().map(|(_, node)| node.chain)).len();
     let differs = |(id, node): (u32, &Node)| {
         record.view(node.chain).filter(|it| it.members.contains(&id))?;
-        let newest = record.views_during(node.chain, now)?.pop()?;
-        let report = record.reports.get(&id)?;
+        let Some(report) = record.reports.get(&id) else {
+            return Some(format!("a member has never reported: node {id}"));
+        };
         if report.chains != chains {
             return Some(format!(
                 "a node knows other chains: node {id} has {} of {chains}",
                 report.chains
             ));
         }
-        let (own, newest) = (report.view.epoch, newest.epoch);
+        let own = report.view.epoch;
+        let newest = record.views_during(node.chain, now)?.pop()?.epoch;
         (own < newest).then(|| format!("a node has an old view: node {id} has {own}, not {newest}"))
     };
     let finding = record.listed().find_map(differs);

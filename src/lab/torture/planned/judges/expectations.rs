@@ -6,7 +6,7 @@ use crate::lab::torture::planned::record::{Record, Span, View};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A view is known to have lasted if some node has answered the monitor this shortly afterwards.
+/// A view is known to have lasted if a node of its chain has answered this shortly afterwards.
 const FRESH: Duration = Duration::from_secs(2);
 
 /// Checks each expectation. One for which the record has no evidence fails.
@@ -51,7 +51,7 @@ fn node_on(record: &Record, host: Host, span: Span) -> Result<u32, String> {
 /// Lists the first chain's views during a time, if the monitor has followed them to its end.
 fn views(record: &Record, span: Span) -> Result<Vec<&View>, String> {
     let after = Span { began: span.ended, ended: span.ended + FRESH };
-    let is_heard = record.nodes.keys().any(|id| record.has_served(*id, after));
+    let is_heard = record.first_chain_reports.iter().any(|time| after.contains(*time));
     let views = record.views_during(1, span).filter(|_| is_heard);
     views.ok_or(format!("no view is known: up to {:.1?}", span.ended))
 }

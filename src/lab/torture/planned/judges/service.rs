@@ -38,8 +38,8 @@ pub fn resumes(record: &Record) -> Vec<Option<String>> {
     checks
 }
 
-/// Checks that a node which serves other keys also gets a write of the hot key through within
-/// [`RESUME`], while there is no fault but delays.
+/// Checks that each running member gets a write of the hot key through within [`RESUME`], while
+/// there is no fault but delays.
 pub fn hot_key_writers_take_turns(record: &Record) -> Vec<Option<String>> {
     let is_calm = |span: &Span| {
         record.faults.iter().all(|fault| fault.kind == "delay" || !fault.span.overlaps(*span))
@@ -47,7 +47,13 @@ pub fn hot_key_writers_take_turns(record: &Record) -> Vec<Option<String>> {
     let calm = spans_until(record, record.plan_ended.unwrap_or_default()).filter(is_calm);
     let calm = Vec::from_iter(calm);
     let check = |(id, writes): (&u32, &Vec<Duration>)| {
-        let mut spans = calm.iter().filter(|span| record.has_served(*id, **span)).peekable();
+        let node = &record.nodes[id];
+        let is_member = |span: &&Span| {
+            let views = record.views_during(node.chain, **span);
+            is_sound(record, node, **span)
+                && views.is_some_and(|all| all.iter().all(|view| view.members.contains(id)))
+        };
+        let mut spans = calm.iter().filter(is_member).peekable();
         if spans.peek().is_none() {
             return Some(format!("the hot key cannot be judged: node {id} has no calm {RESUME:?}"));
         }
@@ -145,20 +151,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_writer_of_the_hot_key_starves_if_its_node_serves_only_others_for_five_seconds() {
-        let starves = |served: &[u64], hot: &[u64]| {
-            let times = |all: &[u64]| [(1, all.iter().copied().map(Duration::from_secs).collect())];
+    fn a_member_starves_if_it_writes_the_hot_key_too_rarely() {
+        let seconds = Duration::from_secs;
+        let starves = |writes: &[u64], leaves: u64| {
+            let listed = Span::since(Duration::ZERO);
+            let node = Node {
+                host: Host::MAIN,
+                chain: 1,
+                actors: [0, 1],
+                listed,
+                processes: vec![listed],
+            };
+            let with_it = View { members: [1].into(), ..View::default() };
+            let views = vec![(Duration::ZERO, with_it), (seconds(leaves), View::default())];
             let record = Record {
                 opened: Some(Duration::ZERO),
-                plan_ended: Some(Duration::from_secs(12)),
-                served: times(served).into(),
-                hot_writes: times(hot).into(),
+                plan_ended: Some(seconds(12)),
+                nodes: [(1, node)].into(),
+                views: [(1, views)].into(),
+                hot_writes: [(1, writes.iter().copied().map(seconds).collect())].into(),
                 ..Record::default()
             };
             hot_key_writers_take_turns(&record).remove(0).is_some_and(|it| it.contains("starves"))
         };
-        assert!(!starves(&[2, 6, 10], &[1, 5, 9]));
-        assert!(starves(&[2, 6, 10], &[1, 9]));
-        assert!(!starves(&[1], &[1]), "a node that has left is not to blame");
+        assert!(!starves(&[1, 5, 9], 20));
+        assert!(starves(&[1, 9], 20) && starves(&[1], 20));
+        assert!(!starves(&[1], 6), "a node that has left is not to blame");
     }
 }
