@@ -232,6 +232,36 @@ fn a_coordinator_without_a_sound_link_blames_its_own_node_but_for_a_dead_member(
 }
 
 #[test]
+fn a_bad_connection_excuses_the_members_with_unsound_links_and_no_learner() {
+    let mut this = started(&ALL);
+    assert!(grants(&mut this, 4, 6) && grants(&mut this, 4, 11));
+    installs(&mut this, View { learner: Some((4.into(), 2)), ..of_epoch(2, &[0, 1, 2]) });
+    assert!(grants(&mut this, 2, 6) && grants(&mut this, 2, 9));
+    loses(&mut this, 1);
+    this.fires(timer(2));
+    this.fires(timer(4));
+    assert_eq!(suspects(&this), [4]);
+}
+
+#[test]
+fn one_lossy_link_is_a_bad_connection_if_all_other_members_are_silent() {
+    let mut this = started(&[0, 1, 2]);
+    this.fires(timer(2));
+    loses(&mut this, 1);
+    grants(&mut this, 1, 20);
+    this.fires(timer(1));
+    assert_eq!(suspects(&this), [2]);
+}
+
+#[test]
+fn the_heartbeats_of_a_replica_outside_the_view_leave_no_record() {
+    let mut this = started(&[0, 1]);
+    grants(&mut this, 5, 1);
+    let ActorState::Coordinator(_, links) = &this.state else { panic!("it has a store") };
+    assert_eq!(Vec::from_iter(links.replicas.keys()), [&1.into()]);
+}
+
+#[test]
 fn one_lossy_link_says_nothing_of_a_coordinator() {
     let mut this = started(&[0, 1]);
     loses(&mut this, 1);

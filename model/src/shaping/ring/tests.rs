@@ -105,6 +105,14 @@ fn refusal_passes(this: &mut Tested, ahead: u64, [replica, rival]: [u64; 2], now
 }
 
 #[test]
+fn the_earlier_of_a_held_write_and_a_held_refusal_is_due() {
+    let mut this = Tested::default();
+    assert!(this.passes(rivals_prepare(1), 40, 0) && !this.passes(invoke(Op::Delete), 40, 0));
+    assert!(!refusal_passes(&mut this, STRIDE, [10, 70], 0));
+    assert_eq!(this.releases(0), (false, Some(ms(5))));
+}
+
+#[test]
 fn a_refusal_waits_for_a_distant_rival_that_has_lost_before() {
     let mut this = Tested::default();
     assert!(refusal_passes(&mut this, STRIDE / 2 - 1, [10, 80], 0));

@@ -1,6 +1,6 @@
 use super::*;
 use crate::chain::replica::tests::*;
-use crate::chain::{Timer, View};
+use crate::chain::{ActorState, Timer, View};
 use crate::tests::Sent;
 
 const OWN: usize = 1;
@@ -57,6 +57,15 @@ fn a_replica_joins_after_ten_syncs_within_the_suspicion_timeout() {
     }
     assert_eq!(this.hears(OWN, Message::DiskProbe), []);
     assert!(asks_to_join(&mut this) && this.ignores(OWN, Message::DiskProbe));
+}
+
+#[test]
+fn a_probe_writes_a_row_so_that_its_save_needs_a_sync() {
+    let mut this = checking();
+    let ActorState::Replica(state) = &mut this.state else { panic!("it has a store") };
+    state.store.delete(&Key::Started);
+    this.hears(OWN, Message::DiskProbe);
+    assert!(this.disk.is_some_and(|disk| disk.get(&Key::Started).is_some()));
 }
 
 #[test]
