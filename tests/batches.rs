@@ -148,7 +148,8 @@ fn a_node_above_maxmemory_refuses_what_adds_data() {
 fn keys_expire_unread_and_survive_a_change_of_head_until_then() {
     let mut cluster = Cluster::start(3);
     let mut client = Client::of(&cluster, 2);
-    client.is("SET stays v EX 1000; RPUSH goes a b; PEXPIRE goes 200", "OK; 2; 1");
+    eventually("the nodes agree on the time", || client.ask("SET stays v EX 1000") == "OK");
+    client.is("RPUSH goes a b; PEXPIRE goes 200", "2; 1");
     cluster.kill(0);
     eventually("the new head has swept", || client.ask("DBSIZE") == "1");
     assert!((900..=1000).contains(&client.ask("TTL stays").parse().unwrap()));

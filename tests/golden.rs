@@ -85,6 +85,7 @@ fn all() -> Lines {
     witnesses(&mut lines);
     batches(&mut lines);
     extensions(&mut lines);
+    partial_failures(&mut lines);
     lines
 }
 
@@ -594,6 +595,23 @@ fn witnesses(lines: &mut Lines) {
         Grown: Msg::Grown(400);
         Ask: Msg::Ask(Ask { own });
         Answer: Msg::Answer(Answer { start: 300, seen });
+    }
+}
+
+fn partial_failures(lines: &mut Lines) {
+    use chain::{Message, msg};
+    let request = msg::Request { id: op_id(), key: key(), op: op(), reads: chain::Reads::Any };
+    // Other crates cannot build these two otherwise.
+    let ping = serde_json::from_str(r#"{"origin": 3, "target": 300}"#).unwrap();
+    let pong = serde_json::from_str(r#"{"origin": 3, "target": 300, "has_lease": true}"#).unwrap();
+    for (name, sample) in [
+        ("Ping", Message::Ping(ping)),
+        ("Pong", Message::Pong(pong)),
+        ("Relay", Message::Relay(request)),
+        ("JoinIfNeeded", Message::JoinIfNeeded(300)),
+        ("DiskProbe", Message::DiskProbe),
+    ] {
+        lines.encoded(&format!("chain::Message::{name}"), &sample);
     }
 }
 
