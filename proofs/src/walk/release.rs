@@ -98,9 +98,10 @@ fn every_message_that_leaves_too_early_is_caught_by_a_default_model() {
     });
     assert!(of_chain.len() >= 20 && of_ring.len() >= 28, "{of_chain:?} {of_ring:?}");
     // These queries and hints promise nothing about their sender's disk. Most models never send
-    // them.
+    // them. A `DiskProbe` only times a sync, and a unit test checks that it waits for that.
+    let exempt = ["Ask", "Behind", "Unheard", "DiskProbe"];
     for kinds in [&mut of_chain, &mut of_ring] {
-        kinds.retain(|(_, kind)| !["Ask", "Behind", "Unheard"].contains(&kind.as_str()));
+        kinds.retain(|(_, kind)| !exempt.contains(&kind.as_str()));
     }
     let models = models::systems().iter();
     for entry in models.filter(|it| it.effort == Effort::Default && it.steps == Steps::Whole) {
