@@ -18,7 +18,7 @@ mod listing;
 mod memory;
 mod moves;
 mod pages;
-mod partial;
+pub(crate) mod partial;
 mod race;
 mod reader;
 mod resume;

@@ -12,7 +12,7 @@ pub use kind::{Classified, Kind, note};
 
 use crate::checker::intern::fingerprint;
 use crate::checker::reduce::Pruning;
-use crate::components::group_writes;
+use crate::components::{group_writes, partial};
 use crate::models::{self, ActorSystem, Config, Effort};
 use crate::refinement::{Call, Steps, Verdict};
 use crate::simulate::dice::SeededRng;
@@ -55,8 +55,11 @@ pub fn taken(protocol: Protocol) -> impl Iterator<Item = BTreeSet<Kind>> {
     let models = models.map(move |entry| search(protocol, entry));
     let walk = move |seed| walk(protocol, seed);
     let later = (FIRST_SEEDS..protocol.fixed_seeds().end).map(walk);
-    let orders = (protocol == Protocol::Ring).then_some(()).into_iter().map(|()| search_orders());
-    (0..FIRST_SEEDS).map(walk).chain(orders).chain(models).chain(later)
+    let components = std::iter::once_with(move || match protocol {
+        Protocol::Chain => search_partial_failures(),
+        Protocol::Ring => search_orders(),
+    });
+    (0..FIRST_SEEDS).map(walk).chain(components).chain(models).chain(later)
 }
 
 /// Stands in for a model's mapping to its specification, and records the call's kinds.
@@ -75,6 +78,15 @@ fn search_orders() -> BTreeSet<Kind> {
     for model in [stop, repair, upgrade, reads].map(|model| model(None)) {
         visit(&model.refining(record_node, INTACT), usize::MAX);
     }
+    TAKEN.take()
+}
+
+/// Visits the models in which a chain's links and disks fail in part.
+fn search_partial_failures() -> BTreeSet<Kind> {
+    let watcher: partial::Watcher = |call| TAKEN.with_borrow_mut(|kinds| note(call, kinds));
+    visit(&partial::disk::watched(watcher), usize::MAX);
+    visit(&partial::links::watched(watcher), usize::MAX);
+    visit(&partial::relay::watched(watcher), usize::MAX);
     TAKEN.take()
 }
 

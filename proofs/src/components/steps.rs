@@ -54,7 +54,8 @@ pub(super) fn fire<A: Actor>(
     sent(id, handle(actor, state, id, Event::Timer(timer.clone())))
 }
 
-fn sent<A: Actor>(id: usize, out: Out<A>) -> Vec<Sent<A::Msg>> {
+/// Returns the messages among an actor's commands.
+pub(super) fn sent<A: Actor>(id: usize, out: Out<A>) -> Vec<Sent<A::Msg>> {
     let sent = out.into_iter().filter_map(|command| match command {
         Command::Send(dst, msg) => Some((id, dst.into(), msg)),
         _ => None,

@@ -31,6 +31,11 @@ pub(super) fn system() -> System {
     )
 }
 
+/// Returns the model, with a function that sees each call of a handler.
+pub(crate) fn watched(watcher: super::Watcher) -> impl Model<State: std::hash::Hash> {
+    SlowDisk(Cast { watcher, ..SlowDisk::new(None).0 })
+}
+
 struct SlowDisk(Cast);
 
 #[derive(Clone, Debug, Hash)]

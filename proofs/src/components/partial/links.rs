@@ -32,6 +32,11 @@ pub(super) fn system() -> System {
     )
 }
 
+/// Returns the model, with a function that sees each call of a handler.
+pub(crate) fn watched(watcher: super::Watcher) -> impl Model<State: std::hash::Hash> {
+    Links(Cast { watcher, ..Links::new(None).0 })
+}
+
 struct Links(Cast);
 
 #[derive(Clone, Debug, Hash)]

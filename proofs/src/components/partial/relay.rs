@@ -29,6 +29,11 @@ pub(super) fn system() -> System {
     )
 }
 
+/// Returns the model, with a function that sees each call of a handler.
+pub(crate) fn watched(watcher: super::Watcher) -> impl Model<State: std::hash::Hash> {
+    Relay(Cast { watcher, ..Relay::new(None).0 })
+}
+
 struct Relay(Cast);
 
 #[derive(Clone, Debug, Hash)]
