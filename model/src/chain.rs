@@ -93,7 +93,7 @@ mod lease;
 mod links;
 mod message;
 pub mod msg;
-mod obsolete;
+pub(crate) mod obsolete;
 pub mod replica;
 mod rows;
 mod script;

@@ -1,6 +1,7 @@
 //! What other crates of this workspace need of this one. Any release may change it.
 
 pub use crate::busy::policy::BusyPolicy;
+pub use crate::chain::obsolete::without_partial_failures;
 pub use crate::chain::stores::with_store;
 pub use crate::chain::wire::{PARTIAL_FAILURES, READS_AHEAD};
 pub use crate::clocks::actor::ClockActor;

@@ -1,9 +1,11 @@
 //! Rules for when a message can never again affect a chain's actor. Only the checker uses them.
 
-use super::replica::Admission;
+use super::gateway::Reach;
+use super::replica::{Admission, DiskCheck};
+use super::wire::PARTIAL_FAILURES;
 use super::{
-    Actor, ActorState, Cursor, Gateway, Key, Message, Replica, Row, Script, ScriptState, Term,
-    View, gateway, replica,
+    Actor, ActorState, Cursor, Gateway, Key, Links, Message, Replica, Row, Script, ScriptState,
+    Term, View, gateway, replica,
 };
 use crate::chain::msg::{
     Ack, Caught, Changes, Durable, Fetch, Invoke, Missing, Opened, Redirect, Reply, Request,
@@ -31,6 +33,22 @@ const TRANSFERS: [Rule; 8] = [
     Rule::JoinsByLearning,
 ];
 
+/// Returns an actor's state at a feature level without the rules for partial failures. With them,
+/// actors keep sending pings that never become obsolete, so no search would end.
+pub fn without_partial_failures<S>(mut state: ActorState<S>) -> ActorState<S> {
+    match &mut state {
+        ActorState::Replica(replica) => {
+            replica.level = replica.level.min(PARTIAL_FAILURES - 1);
+            replica.disk = DiskCheck::default();
+            replica.pace = None;
+        }
+        ActorState::Gateway(gateway) => gateway.reach = Reach::at_level(1),
+        ActorState::Coordinator(_, links) => *links = Links::at_level(1),
+        ActorState::Script(_) | ActorState::Stopped => {}
+    }
+    state
+}
+
 impl<S: Store<Key, Row>, M: Mechanisms> Prune for Actor<S, M> {
     fn is_obsolete(&self, id: Id, state: &ActorState<S>, src: Id, msg: &Message) -> bool {
         match (self, state) {
@@ -41,8 +59,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Prune for Actor<S, M> {
                 gateway.is_obsolete(state, msg)
             }
             (Actor::Coordinator(coordinator), ActorState::Coordinator(state, links)) => {
-                let Message::Views(msg) = msg else { return !links.are_judged() };
-                !links.are_judged() && coordinator.is_obsolete(state, msg)
+                !links.are_judged()
+                    && match msg {
+                        Message::Views(msg) => coordinator.is_obsolete(state, msg),
+                        Message::Level(_) => false,
+                        // A coordinator handles these even before it is told of their level.
+                        other => other.level() < PARTIAL_FAILURES,
+                    }
             }
             (Actor::Script(script), ActorState::Script(state)) => script.is_obsolete(state, msg),
             (

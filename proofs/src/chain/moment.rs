@@ -6,7 +6,8 @@
 //! one operation on the key written last.
 //!
 //! The model executes none of the real clients' batches. A logged batch counts as a write that may
-//! take effect at any time; any other batch counts as lost.
+//! take effect at any time; any other batch counts as lost. It reads no pages ahead, and has no
+//! rules for partial failures.
 
 use super::access::{FIRST_EPOCH, ProofActor, ProofStore, System};
 use super::config::{Client, Config, CrashTargets};
@@ -20,7 +21,7 @@ use crate::history::History;
 use crate::picture::Picture;
 use chainring_model::chain::msg::Opened;
 use chainring_model::chain::{ActorState, Key, Message, Row, ScriptState, Timer, gateway};
-use chainring_model::internal::with_store;
+use chainring_model::internal::{READS_AHEAD, with_store, without_partial_failures};
 use chainring_model::kv::{self, Op, OpId, Table, Value};
 use chainring_model::store::Store;
 use chainring_model::{Mechanism, Without};
@@ -73,6 +74,7 @@ impl ClusterSnapshot {
         state: ActorState<S>,
         runs: bool,
     ) -> Result<(), String> {
+        let state = without_partial_failures(state);
         self.states.insert(id, with_store(state, |store| copied(&store))?);
         if !runs {
             self.down.insert(id);
@@ -85,9 +87,11 @@ impl ClusterSnapshot {
         self.timers.push((id, timer, lasts));
     }
 
-    /// Adds a message in flight.
+    /// Adds a message in flight. It counts as lost if the search lacks its feature.
     pub fn add_message(&mut self, src: Id, dst: Id, msg: Message) {
-        self.under_way.push(Envelope { src, dst, msg });
+        if msg.level() < READS_AHEAD && !matches!(msg, Message::Level(_) | Message::DiskProbe) {
+            self.under_way.push(Envelope { src, dst, msg });
+        }
     }
 
     /// Searches from the snapshot, and draws a counterexample if there is one. `lacks` is the

@@ -7,9 +7,8 @@ use crate::lab::story;
 use chainring::config::Protocol;
 use chainring::node::trace::{self, ChainRole, RingRole, Watcher};
 use chainring_model::Mechanism;
-use chainring_model::chain::{ChainState, Message, Timer};
+use chainring_model::chain::{Message, Timer};
 use chainring_model::coordinator;
-use chainring_model::internal::PARTIAL_FAILURES;
 use chainring_proofs::chain::moment::{Future, Moment};
 use chainring_proofs::checker::run::{Options, Watcher as Progress, grouped};
 use chainring_proofs::picture::Ending;
@@ -90,11 +89,6 @@ impl Watcher<ChainRole> for Seen {
                 // Messages to clients reach no actor.
                 Command::Send(_, Message::Opened(_) | Message::Return(_) | Message::Scanned(_)) => {
                 }
-                // A model of a snapshot reads no pages ahead, and has no rules for partial
-                // failures. It takes their messages for lost.
-                Command::Send(_, Message::ReadAhead(_) | Message::Ping(_) | Message::Pong(_)) => {}
-                Command::Send(_, Message::Relay(_) | Message::JoinIfNeeded(_)) => {}
-                Command::Send(_, Message::DiskProbe) => {}
                 // It arrives as the message whose bytes it has.
                 Command::Send(dst, Message::Committed(it)) if *dst != id => {
                     *self.under_way.entry((id, *dst, Message::Durable(*it))).or_default() += 1;
@@ -191,7 +185,7 @@ impl Seen {
         let down: BTreeSet<_> = overdue.collect();
         let mut moment = Moment::default();
         for (id, state) in &self.states {
-            moment.add_actor(*id, without_partial_failures(state), !down.contains(id))?;
+            moment.add_actor(*id, state.clone(), !down.contains(id))?;
         }
         let running = self.timers.into_iter().filter(|((id, _), _)| !down.contains(id));
         let mut timers: Vec<_> = running.collect();
@@ -206,15 +200,6 @@ impl Seen {
         }
         Ok(moment)
     }
-}
-
-/// Returns an actor's state at a feature level without pings, with which no search would end.
-fn without_partial_failures(state: &State) -> State {
-    let mut earlier = State::from(ChainState::from(state.clone()));
-    if let (State::Replica(earlier), State::Replica(state)) = (&mut earlier, state) {
-        earlier.level = state.level.min(PARTIAL_FAILURES - 1);
-    }
-    earlier
 }
 
 /// How long a model arms a timer of a lease for. The model compares these timers by their lengths,
