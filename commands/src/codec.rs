@@ -210,7 +210,14 @@ pub(crate) fn to_bincode(value: &impl Serialize) -> Vec<u8> {
 
 /// Decodes a value that fills `bytes`.
 pub(crate) fn from_bincode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    let config = config::standard().with_limit::<BINCODE_BYTES>();
+    from_bincode_within::<T, BINCODE_BYTES>(bytes)
+}
+
+/// Decodes a value that fills `bytes`, and takes at most `LIMIT` bytes of memory.
+pub(crate) fn from_bincode_within<T: DeserializeOwned, const LIMIT: usize>(
+    bytes: &[u8],
+) -> Option<T> {
+    let config = config::standard().with_limit::<LIMIT>();
     let (value, length) = bincode::serde::decode_from_slice(bytes, config).ok()?;
     (length == bytes.len()).then_some(value)
 }

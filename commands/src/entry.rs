@@ -20,7 +20,7 @@ use crate::reply::Reply;
 use crate::rows::{Bytes, Rows, Table};
 use crate::run::{Header, Item, Run};
 use crate::table::{dispatch, lookup};
-use crate::{moves, notify, slices, transaction};
+use crate::{moves, notify, shared, slices, transaction};
 
 /// How many bytes are reserved for each answer to a read.
 const USUAL_ANSWER: usize = 128;
@@ -421,6 +421,7 @@ fn perform(
             notify::set(context, letters)?
         }
         Item::Step(_) => return Err(Error::SYNTAX),
+        Item::Shared(request) => shared::answer(context, request)?,
         Item::Index => Reply::count(context.buffer.index.ok_or(Error::NeedsWrite)?),
         Item::Keyspace => {
             context.require_settled(None)?;

@@ -5,7 +5,7 @@
 
 mod rows;
 
-pub(crate) use rows::Library;
+pub(crate) use rows::{Library, library_of};
 
 use crate::args::{is, parse_integer, shown};
 use crate::context::Context;
@@ -42,9 +42,8 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .doc(SINCE, "function numkeys [key ...] [arg ...]", "Runs a function that may not write."),
     Spec::container("scripting", "function", FUNCTION)
         .differing(
-            "A change needs a user without key patterns. Several chains take it one after the \
-             other, so make one change at a time there, and not in a transaction. \
-             Errors in Lua code are worded differently.",
+            "A change needs a user without key patterns. With several chains it cannot be part \
+             of a transaction. Errors in Lua code are worded differently.",
         )
         .doc(SINCE, "", "Manages libraries of functions."),
 ];

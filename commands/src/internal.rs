@@ -3,6 +3,11 @@
 pub mod cold;
 pub mod entry_rows;
 
+/// Copies the functions and `notify-keyspace-events` from chain 0 to another chain.
+pub mod shared {
+    pub use crate::shared::{Content, Copier, Inventory, Patch, Request, Response};
+}
+
 pub use crate::answer::refusal;
 pub use crate::entry::execute_limited;
 pub use crate::import_state::plan::position::{imported_offset, loading_place};

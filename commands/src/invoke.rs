@@ -33,6 +33,9 @@ pub(crate) fn invoke(
         }
         if context.ownership.is_some() && spec.key_range().0 == 0 {
             context.require_whole(spec, words)?;
+            if spec.changes_functions() {
+                context.require_whole_functions()?;
+            }
         }
         // A script that is tried as a read ends as one if its writes find nothing to change.
         if spec.is_write()

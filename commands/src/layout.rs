@@ -25,6 +25,7 @@
 //!
 //! | row key | value |
 //! |---|---|
+//! | `C` | how many patches the chain has applied (8): see `shared.rs`; from feature level 4 on |
 //! | `c`, database | its rows in `Keys` (8; 0 for database 0), and its keys with a deadline (8) |
 //! | `d`, deadline (8), main row's key | empty; the keys in the order of their deadlines |
 //! | `e`, object number, suffix | an element; each type's module gives its suffixes and values |
@@ -89,6 +90,7 @@ pub(crate) const TIME_ROW: &[u8] = b"t";
 pub(crate) const OWNERSHIP_ROW: &[u8] = b"m";
 pub(crate) const PROGRESS_ROW: &[u8] = b"M";
 pub(crate) const ORDERS_ROW: &[u8] = b"o";
+pub(crate) const PATCHES_ROW: &[u8] = b"C";
 pub(crate) const NOTE: u8 = b'N';
 const SCANNED: u8 = b's';
 const DELETED: u8 = b'w';

@@ -117,4 +117,7 @@ features! {
     wakes_other_chains: THREE,
     /// Whether a chain works around cut links, lossy links and slow disks.
     handles_partial_failures: FOUR,
+    /// Whether the other chains copy their functions and `notify-keyspace-events` from the first.
+    /// Otherwise each chain executes a change of them.
+    copies_shared_rows: FOUR,
 }

@@ -87,6 +87,7 @@ mod run;
 mod sample;
 #[doc(hidden)]
 pub mod shard_map;
+mod shared;
 mod slices;
 mod spec;
 mod stopwatch;

@@ -31,6 +31,7 @@ const SIGNAL: u8 = 9;
 const SCRIPT: u8 = 10;
 const INDEX: u8 = 11;
 const STEP: u8 = 12;
+const SHARED: u8 = 13;
 const TAG: u8 = 20;
 const MEMORY: u8 = 30;
 const ROUTE: u8 = 31;
@@ -359,6 +360,12 @@ impl RunWriter {
         step.encode(&mut self.0);
     }
 
+    /// Adds an encoded request about the shared rows. Release 0.1.10 cannot decode this.
+    pub(crate) fn shared(&mut self, request: &[u8]) {
+        self.0.push(SHARED);
+        put_bytes(&mut self.0, request);
+    }
+
     /// Asks for notes on the next item. Release 0.1.8 cannot decode this.
     #[doc(hidden)]
     pub fn tag(&mut self, Tag { tracker, reply, no_loop }: Tag) {
@@ -398,6 +405,7 @@ pub(crate) enum Item<'a> {
     Signal(&'a [u8]),
     Index,
     Step(Box<Step>),
+    Shared(&'a [u8]),
 }
 
 impl Item<'_> {
@@ -462,6 +470,7 @@ impl<'a> Run<'a> {
             Item::Keyspace => b"INFO keyspace".to_vec(),
             Item::Index => b"(before a large read)".to_vec(),
             Item::Step(_) => b"(step of a move of keys)".to_vec(),
+            Item::Shared(_) => b"(step of a copy of functions)".to_vec(),
             Item::Signal(_) => b"(signal to the nodes)".to_vec(),
         };
         items.iter().map(one).collect::<Vec<_>>().join(&b"; "[..])
@@ -508,6 +517,7 @@ impl<'a> Run<'a> {
             KEYSPACE => Item::Keyspace,
             INDEX => Item::Index,
             STEP => Item::Step(Step::decode(reader)?.into()),
+            SHARED => Item::Shared(reader.bytes()?),
             SIGNAL => Item::Signal(reader.bytes()?),
             _ => return None,
         })

@@ -44,6 +44,11 @@ fn all(context: &mut Context, kind: u8) -> Result<Vec<(Bytes, Bytes)>> {
     std::iter::from_fn(|| rows.next(&mut context.buffer).transpose()).collect()
 }
 
+/// Returns the name of the library that a function's row belongs to.
+pub(crate) fn library_of(row: &[u8]) -> Result<Vec<u8>> {
+    Function::decode(row).map(|function| function.library)
+}
+
 impl Library {
     pub fn new(name: &[u8], code: &[u8]) -> Library {
         let sha = script_sha(code);

@@ -129,6 +129,7 @@ fn items(lines: &mut Lines) {
         Signal: Of::Signal(b"signal");
         Index: Of::Index;
         Step: Of::Step(Step::Erase.into());
+        Shared: Of::Shared(b"request");
     }
     let mut run = RunWriter::without_header();
     run.script(b"script");
@@ -173,6 +174,7 @@ fn write(run: &mut RunWriter, item: &Item) {
         Item::Signal(content) => run.signal(content),
         Item::Index => run.index(),
         Item::Step(ref step) => run.step(step),
+        Item::Shared(request) => run.shared(request),
     }
 }
 

@@ -9,6 +9,7 @@
 mod cases;
 mod chain;
 mod checks;
+mod functions;
 mod refinement;
 mod setup;
 mod world;
@@ -43,6 +44,7 @@ pub(super) fn systems() -> Vec<System> {
     let mut all = of_one_string();
     all.extend(of_values());
     all.extend(of_surroundings());
+    all.push(functions::system());
     all
 }
 

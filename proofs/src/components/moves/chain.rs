@@ -5,7 +5,7 @@
 
 use crate::checker::intern::{Interned, QuickMap};
 use chainring_commands::inputs::Inputs;
-use chainring_commands::internal::{MoveLimits, execute_limited};
+use chainring_commands::internal::{MoveLimits, execute_limited, shared};
 use chainring_commands::limits::Limits;
 use chainring_commands::move_state::step::{Report, Step};
 use chainring_commands::move_state::{Route, Status};
@@ -40,6 +40,7 @@ pub(super) enum Run {
     /// An empty transaction that watches a key, with the answer to its `Watch`.
     Exec(&'static str, Answered),
     Step(Interned<Step>),
+    Shared(Interned<shared::Request>),
 }
 
 impl Display for Run {
@@ -295,6 +296,7 @@ impl Rows {
                 other => panic!("`WATCH` has failed: {other:?}"),
             },
             Run::Step(step) => writer.step(&step),
+            Run::Shared(request) => request.write(&mut writer),
         }
         writer.into_bytes()
     }
