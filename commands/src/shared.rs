@@ -53,6 +53,9 @@ pub enum Response {
     Applied,
     /// The patch was out of date, or more libraries differ than fit into it.
     Unfinished,
+    /// The target takes no libraries from a patch while an import writes its own to each chain. The
+    /// target has to execute a client's change, so that the import notices a conflict.
+    Importing,
 }
 
 /// Which of the shared rows are copied.
@@ -78,6 +81,7 @@ pub struct Inventory {
 pub struct Patch {
     /// See [`Inventory::patches`].
     follows: u64,
+    content: Content,
     /// The row of `notify-keyspace-events`.
     setting: Option<Vec<u8>>,
     /// The names of the libraries that are deleted or replaced.
@@ -103,13 +107,13 @@ impl Copier {
         (self.target, Request::List(self.content))
     }
 
-    /// Returns the next request, or `None` once the target has each change that chain 0 had executed
-    /// before the first step.
+    /// Returns the next request, or `None` at the end. Unless the target is importing, it then has
+    /// each change that chain 0 had executed before the first step.
     pub fn next_step(self, response: Response) -> Option<(u32, Request)> {
         match response {
             Response::Listed(inventory) => Some((0, Request::Compare(inventory))),
             Response::Compared(patch) => Some((self.target, Request::Apply(patch))),
-            Response::Applied => None,
+            Response::Applied | Response::Importing => None,
             Response::Unfinished | Response::Digest(_) => Some(self.first_step()),
         }
     }

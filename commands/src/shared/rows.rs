@@ -57,6 +57,7 @@ fn list(context: &mut Context, content: Content) -> Result<Inventory> {
 fn compare(context: &mut Context, inventory: &Inventory, mut room: usize) -> Result<Patch> {
     let mut patch = Patch {
         follows: inventory.patches,
+        content: if inventory.libraries.is_some() { Content::All } else { Content::Setting },
         setting: setting(context)?,
         stale: BTreeSet::new(),
         rows: Vec::new(),
@@ -87,6 +88,10 @@ fn compare(context: &mut Context, inventory: &Inventory, mut room: usize) -> Res
 
 fn apply(context: &mut Context, patch: &Patch) -> Result<Response> {
     context.require_head()?;
+    let is_importing = context.load_import()?.is_some_and(|import| import.is_unfinished());
+    if is_importing && patch.content == Content::All {
+        return Ok(Response::Importing);
+    }
     if patches(context)? != patch.follows {
         return Ok(Response::Unfinished);
     }

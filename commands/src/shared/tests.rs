@@ -1,4 +1,4 @@
-//! What the model `move-functions` leaves out: large patches, and the bytes of requests.
+//! What the model `move-functions` leaves out: large patches, imports, and the bytes of requests.
 
 use super::rows::PATCH_BYTES;
 use super::{Content, Copier, Inventory, Patch, Request, Response};
@@ -91,10 +91,20 @@ fn a_copy_of_the_setting_leaves_the_functions_alone() {
 }
 
 #[test]
+fn a_copy_leaves_the_libraries_of_an_unfinished_import_alone() {
+    let mut chains = [Store::newest(), Store::newest()];
+    assert!(!chains[1].run("IMPORT BEGIN i '' 1 SHARED").starts_with('-'));
+    load(&mut chains[1], "imported", "f", 0);
+    assert_eq!(copy(&mut chains, Content::All, usize::MAX), 1);
+    assert!(chains[1].run("FCALL f 0").contains("imported"));
+}
+
+#[test]
 fn bytes_are_what_they_were() {
     let inventory = Inventory { patches: 300, libraries: Some([(vec![1], vec![2])].into()) };
     let patch = Patch {
         follows: 300,
+        content: Content::All,
         setting: Some(vec![3]),
         stale: [vec![4]].into(),
         rows: vec![(vec![5], vec![6])],
@@ -113,6 +123,7 @@ fn bytes_are_what_they_were() {
         Compared: Of::Compared(patch.clone());
         Applied: Of::Applied;
         Unfinished: Of::Unfinished;
+        Importing: Of::Importing;
     }
     let mut chains = [Store::newest(), Store::newest()];
     copy(&mut chains, Content::All, 1);

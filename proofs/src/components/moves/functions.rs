@@ -20,12 +20,15 @@ const LOAD: Run =
 
 /// What the second client may send, while the first sends [`LOAD`].
 const RIVALS: [Run; 3] = [
-    Run::Commands("FUNCTION LOAD '#!lua name=l\nredis.register_function(\"g\", function() end)'"),
+    Run::Commands(
+        "FUNCTION LOAD REPLACE '#!lua name=l\nredis.register_function(\"g\", function() end)'",
+    ),
     Run::Commands("FUNCTION DELETE l"),
     Run::Notifications(Some("KA")),
 ];
 
 const ANSWERED: &str = "each chain with keys has an answered change of functions";
+const ONWARD: &str = "no chain goes back to older functions";
 const REPAIRED: &str = "a copy gives each chain the functions of the first";
 
 pub(super) fn system() -> System {
@@ -36,8 +39,8 @@ pub(super) fn system() -> System {
         |lacks| Functions { lacks },
         &[
             ("a chain applies a late patch", Rule::CountsPatches, ANSWERED),
-            ("a copier sends no empty patch", Rule::SendsEmptyPatches, ANSWERED),
-            ("a source does not note a patch", Rule::NotesPatches, ANSWERED),
+            ("a copier sends no empty patch", Rule::AlwaysApplies, ANSWERED),
+            ("a source does not note a patch", Rule::NotesChanges, ANSWERED),
         ],
     )
 }
@@ -45,15 +48,15 @@ pub(super) fn system() -> System {
 #[derive(Clone, Copy, PartialEq)]
 enum Rule {
     CountsPatches,
-    SendsEmptyPatches,
-    NotesPatches,
+    AlwaysApplies,
+    NotesChanges,
 }
 
 struct Functions {
     lacks: Option<Rule>,
 }
 
-/// What a chain answers to `FUNCTION DUMP`, and to `CONFIG GET notify-keyspace-events`.
+/// What a chain answers about its libraries, its functions and `notify-keyspace-events`.
 type Contents = [Answered; 2];
 
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -69,6 +72,8 @@ struct World {
     history: Vec<Contents>,
     /// The place in `history` of the newest change that a client has got an answer to.
     answered: usize,
+    /// For each chain, the first place in `history` that fits all that it has served so far.
+    reached: [Option<usize>; 3],
 }
 
 #[derive(Clone, Copy, Debug, Hash, PartialEq)]
@@ -103,17 +108,26 @@ impl Node {
 
 fn contents(chain: &Chain) -> Contents {
     let conditions = Conditions { map: chain.status.ownership.map.number, ..Conditions::PLAIN };
-    [Run::Commands("FUNCTION DUMP"), Run::Notifications(None)].map(|it| chain.ask(it, conditions))
+    let reads = [Run::Commands("FUNCTION LIST WITHCODE; FUNCTION STATS"), Run::Notifications(None)];
+    reads.map(|read| chain.ask(read, conditions))
+}
+
+fn has_keys(chain: &Chain) -> bool {
+    let own = &chain.status.ownership;
+    own.map.active().contains(&own.chain)
 }
 
 impl World {
-    /// Returns the contents of each chain that has keys by its own map.
+    /// Returns the contents of each chain with keys.
     fn served(&self) -> impl Iterator<Item = Contents> {
-        let has_keys = |chain: &&Chain| {
-            let own = &chain.status.ownership;
-            own.map.active().contains(&own.chain)
-        };
-        self.chains.iter().filter(has_keys).map(contents)
+        self.chains.iter().filter(|chain| has_keys(chain)).map(contents)
+    }
+
+    fn note_contents(&mut self) {
+        for (chain, reached) in self.chains.iter().zip(&mut self.reached) {
+            let is_served = |at: &usize| !has_keys(chain) || self.history[*at] == contents(chain);
+            *reached = reached.and_then(|from| (from..self.history.len()).find(is_served));
+        }
     }
 
     fn statuses(&self) -> [Status; 3] {
@@ -153,8 +167,8 @@ impl Functions {
         let mut conditions = Conditions { map: node.map.number, ..Conditions::PLAIN };
         match self.lacks {
             Some(Rule::CountsPatches) => conditions.fault.hidden = b"C",
-            Some(Rule::NotesPatches) => conditions.fault.lost = b"MN",
-            Some(Rule::SendsEmptyPatches) | None => {}
+            Some(Rule::NotesChanges) => conditions.fault.lost = b"MN",
+            Some(Rule::AlwaysApplies) | None => {}
         }
         let (chain, run) = node.sent;
         world.chains[chain as usize].run(run, conditions)
@@ -178,7 +192,7 @@ impl Functions {
             return node.copying_after(world.history.len() - 1, 0);
         };
         let response = Response::decode(reply).expect("a response decodes");
-        let is_left_out = self.lacks == Some(Rule::SendsEmptyPatches)
+        let is_left_out = self.lacks == Some(Rule::AlwaysApplies)
             && contents(&world.chains[copier.target as usize]) == contents(&world.chains[0]);
         if let Some(step) = copier.next_step(response).filter(|_| !is_left_out) {
             return Some(node.sending(step));
@@ -215,6 +229,7 @@ impl Model for Functions {
             crashed: None,
             history: vec![contents(&chains[0])],
             answered: 0,
+            reached: [Some(0); 3],
         };
         world.order("k", 0);
         world.end_move();
@@ -246,6 +261,7 @@ impl Model for Functions {
             Action::DeliverLate => _ = self.send(&mut next, world.crashed?),
             Action::Move => next.step_of_move()?,
         }
+        next.note_contents();
         (next != *world).then_some(next)
     }
 
@@ -263,6 +279,7 @@ impl Model for Functions {
             Property::<Self>::always(ANSWERED, |_, world| {
                 world.served().all(|it| world.history[world.answered..].contains(&it))
             }),
+            Property::<Self>::always(ONWARD, |_, world| !world.reached.contains(&None)),
             Property::<Self>::always(REPAIRED, |model, world| model.is_repaired(world.clone())),
             Property::<Self>::sometimes("three chains have two answered changes", |_, world| {
                 world.answered == 2 && world.served().count() == 3
