@@ -23,8 +23,10 @@
 //! | `observe` | the status that each actor publishes after its steps |
 //! | `members`, `level` | which nodes there are and where; which feature level all of them support |
 //! | `time` | the cluster-wide clock that commands read |
-//! | `operate` | answers operators' commands, and listings of keys |
-//! | `chain`, `ring` | each protocol's implementation of `protocol`, `observe` and `operate` |
+//! | `context` | what the node's tasks share, and the trait `Operate` for what differs by protocol |
+//! | `peers` | what nodes tell each other outside the actors |
+//! | `health`, `orders` | report the node's state; carry out operators' commands |
+//! | `chain`, `ring` | each protocol's implementation of these, and its path for clients' requests |
 //! | [`stores`], [`trace`] | create and open a node's stores; replay its recorded steps |
 //! | `service` | the node as the Redis server sees it |
 //! | `http` | metrics, health probes and the live page |
@@ -34,9 +36,11 @@
 mod activity;
 mod alarm;
 mod chain;
+mod context;
 mod descriptors;
 mod event_loop;
 mod follow;
+mod health;
 mod host;
 mod http;
 mod inputs;
@@ -47,8 +51,9 @@ mod listeners;
 mod loops;
 mod members;
 mod observe;
-mod operate;
+mod orders;
 mod past;
+mod peers;
 mod placement;
 mod protocol;
 mod ring;
@@ -59,6 +64,7 @@ mod service;
 mod session;
 mod shaper;
 pub mod shard;
+mod slow_disk;
 pub mod stores;
 mod syncs;
 mod takeover;
@@ -89,6 +95,7 @@ use chainring_runtime::trace::TraceFile;
 use chainring_runtime::transport::{
     Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
 };
+use context::{Access, AuditLink, Clocks, Context, Operate};
 use event_loop::EventLoop;
 use futures_util::future::{BoxFuture, join};
 use host::{Host, Jobs};
@@ -96,8 +103,10 @@ use level::NodeLevel;
 use loops::Loops;
 use members::Membership;
 use observe::{ActorObservers, StatusRegistry};
-use operate::{Access, AuditLink, Context, Operate, greeting, watch_contact, watch_disks};
-use operate::{Clocks, Stopping, clock_listener, watch_clocks, watch_coordinators, watch_levels};
+use orders::watch_coordinators;
+use peers::{
+    Stopping, clock_listener, greeting, watch_clocks, watch_contact, watch_disks, watch_levels,
+};
 #[cfg(feature = "mutants")]
 pub use protocol::lack;
 use protocol::{ActorConfig, Protocol, actors_with};
@@ -645,12 +654,12 @@ fn start_tasks<P: Operate>(
     let executor = if is_led { None } else { P::executor(context, beside) };
     if let Some(executor) = &executor {
         executor.connect(Arc::clone(context) as _, calls, beside);
-        beside.spawn_boxed(operate::watch_memory(Arc::clone(context), executor.clone()));
+        beside.spawn_boxed(peers::watch_memory(Arc::clone(context), executor.clone()));
     }
     if !is_led {
-        beside.spawn_boxed(operate::watch_sync_delay(context.dir.clone()));
+        beside.spawn_boxed(slow_disk::watch_sync_delay(context.dir.clone()));
         beside.spawn_boxed(watch_contact(Arc::clone(context)));
-        beside.spawn_boxed(operate::watch_taken_out(Arc::clone(context)));
+        beside.spawn_boxed(peers::watch_taken_out(Arc::clone(context)));
         beside.spawn_boxed(watch_coordinators(Arc::clone(context)));
     }
     beside.spawn_boxed(P::run_background(Arc::clone(context)));

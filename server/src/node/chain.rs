@@ -1,8 +1,12 @@
 //! Connects the chain replication protocol to a node.
 
+mod audit;
+mod health;
 pub(crate) mod machine;
 mod observe;
 mod operate;
+mod orders;
+mod requests;
 mod traffic;
 
 use crate::config::{Cluster, NodeConfig};

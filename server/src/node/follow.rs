@@ -3,8 +3,8 @@
 use super::server_options::Follower;
 use crate::config::{ClusterFile, ConfigError};
 use crate::files;
+use crate::node::context::Unapplied;
 use crate::node::members::Membership;
-use crate::node::operate::Unapplied;
 use crate::tasks::spawn_blocking;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};

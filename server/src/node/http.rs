@@ -15,7 +15,7 @@ mod source;
 pub(super) use peers::{PeerMessages, peer_listener};
 
 use super::NodeError;
-use super::operate::{Context, Operate};
+use super::context::{Context, Operate};
 use crate::config::Http;
 use crate::resp::{Histogram, ServerMetrics};
 use crate::tasks::SpawnBoxed;

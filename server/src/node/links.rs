@@ -1,6 +1,7 @@
 //! Logs network problems with peers, and peers whose cluster file differs from this node's.
 
-use crate::node::operate::{Context, LinkWarnings, Operate};
+use crate::node::context::{Context, Operate};
+use crate::node::peers::LinkWarnings;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};

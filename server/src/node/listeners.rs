@@ -2,7 +2,7 @@
 
 use super::activity::Activity;
 use super::http::{PeerMessages, peer_listener};
-use super::operate::Stopping;
+use super::peers::Stopping;
 use super::shaper::Heartbeats;
 use super::topics::{CALLS, CLOCKS, EXTENSIONS, FIGURES, Listener, STOPPING};
 use chainring_model::extension::{Extension, LIST, Packet};

@@ -3,7 +3,7 @@
 //! The driver, transport, stores, traces and Redis server are the same for every protocol. A
 //! [`Protocol`] supplies the rest: its types, its actors, their initial stores, and the message for
 //! a client's operation. Its functions are pure and make no protocol decision. Status reporting is
-//! in [`Observe`](crate::node::observe::Observe) and [`Operate`](crate::node::operate::Operate).
+//! in [`Observe`](crate::node::observe::Observe) and [`Operate`](crate::node::context::Operate).
 
 mod actors;
 mod has;

@@ -3,6 +3,9 @@
 mod machine;
 mod observe;
 mod operate;
+mod repair;
+mod requests;
+mod status;
 mod traffic;
 
 pub(crate) use machine::named;

@@ -2,7 +2,7 @@
 
 use super::{NodeError, descriptors};
 use crate::config::{Cluster, ClusterFile, DoorConfig, NodeConfig, Restrictions, Tuning};
-use crate::node::operate::{Access, Unapplied};
+use crate::node::context::{Access, Unapplied};
 use crate::resp::{Authenticator, Limits, ServerOptions, Tls, TlsFiles};
 use crate::tasks::spawn_blocking;
 use std::path::{Path, PathBuf};

@@ -4,7 +4,7 @@
 //! operation goes to the gateway of its key's chain.
 
 use crate::address::Address;
-use crate::node::operate::{Context, Operate};
+use crate::node::context::{Context, Operate};
 use crate::node::session::client::GatewayClient;
 use crate::resp::{
     ClientAddresses, DEADLINE, Executor, Lines, MembershipRequest, Position, ScanPage, Service,

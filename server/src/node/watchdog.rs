@@ -2,9 +2,9 @@
 //! [busy messages](chainring_model::busy) and the [names of long commands](chainring_model::fatal).
 
 use super::activity::Activity;
+use super::context::{Context, Operate};
 use super::inputs::InputSource;
 use super::observe::Roster;
-use super::operate::{Context, Operate};
 use super::shaper::Heartbeats;
 use crate::config::NodeConfig;
 use chainring_model::busy::{INTERVAL, Observation, Sender};

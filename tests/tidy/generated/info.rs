@@ -69,9 +69,9 @@ fn the_page_lists_each_field() {
         |head: &str, rows: String| format!("\n## {head}\n\n| field | meaning |\n|---|---|\n{rows}");
     let sections = [
         HEAD.to_string(),
-        table("Chainring: every node", listed("server/src/node/operate/context.rs")),
-        table("Chainring: a chain", listed("server/src/node/chain/operate/status.rs")),
-        table("Chainring: a ring", listed("server/src/node/ring/operate/status.rs")),
+        table("Chainring: every node", listed("server/src/node/health/info.rs")),
+        table("Chainring: a chain", listed("server/src/node/chain/health/status.rs")),
+        table("Chainring: a ring", listed("server/src/node/ring/status.rs")),
         LINKS.to_string(),
         table("Transport", counters()),
         table(REDIS, listed("server/src/resp/commands/info.rs")),

@@ -1,20 +1,10 @@
 //! The chain's implementation of [`Operate`].
 
-mod audit;
-mod backend;
-mod digests;
-mod handover;
-mod import;
-mod leave;
-mod lineage;
-mod ready;
-mod reform;
-mod snapshot;
-mod status;
-mod warnings;
-
+use super::health::{import, ready, status, warnings};
+use super::orders::{handover, leave, reform};
+use super::{audit, requests};
 use crate::node::chain::ChainProtocol;
-use crate::node::operate::{AuditLink, Context, Harm, Operate};
+use crate::node::context::{AuditLink, Context, Harm, Operate};
 use crate::node::protocol::Role;
 use crate::node::shaper::Heartbeats;
 use crate::resp::{Executor, Lines, MembershipRequest, Unready};
@@ -37,7 +27,7 @@ impl Operate for ChainProtocol {
     }
 
     fn executor(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Executor> {
-        Some(backend::start(node, tasks))
+        Some(requests::start(node, tasks))
     }
 
     fn unready(node: &Context<Self>) -> Option<Unready> {

@@ -3,7 +3,7 @@
 use super::peers::Peers;
 use super::source::{Fields, Source};
 use crate::mutex::lock;
-use crate::node::operate::{Measurements, SlowMembers};
+use crate::node::context::{Measurements, SlowMembers};
 use crate::status::MeasuredLink;
 use chainring_commands::internal::cold;
 use std::collections::{BTreeMap, VecDeque};

@@ -1,8 +1,8 @@
 //! The sources of the statistics that the HTTP port serves.
 
 use crate::config::NodeConfig;
+use crate::node::context::{Context, Operate};
 use crate::node::observe::SeenView;
-use crate::node::operate::{Context, Operate};
 use crate::resp::{Histogram, ServerMetrics, Unready};
 use chainring_commands::internal::cold;
 use chainring_runtime::driver::Outbox;

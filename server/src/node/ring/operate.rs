@@ -1,22 +1,10 @@
 //! The ring's implementation of [`Operate`].
 
-mod backend;
-mod batches;
-mod catch_up;
-mod groups;
-mod keyless;
-mod lists;
-mod pace;
-mod reads;
-mod removed;
-mod rewrites;
-mod status;
-mod unknown_sizes;
-mod writes;
-
+use super::repair::{catch_up, removed, rewrites};
+use super::{requests, status};
 use crate::config::OnQuorumLoss;
+use crate::node::context::{Context, Harm, Operate};
 use crate::node::observe::ActorStatus;
-use crate::node::operate::{Context, Harm, Operate};
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
 use crate::resp::{Executor, Lines, MembershipRequest, Unready};
@@ -42,7 +30,7 @@ impl Operate for RingProtocol {
     }
 
     fn executor(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Executor> {
-        Some(backend::start(node, tasks))
+        Some(requests::start(node, tasks))
     }
 
     fn unready(node: &Context<Self>) -> Option<Unready> {

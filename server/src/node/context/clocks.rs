@@ -1,0 +1,61 @@
+//! The time that the nodes have agreed on, as the node's tasks read it.
+
+mod report;
+
+use crate::node::time::Time;
+use crate::status::NodeHealth;
+use chainring_model::clocks::{Interval, Micros, State};
+use report::Report;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// Maximum wait at startup for the nodes to agree on the time. After that the node accepts clients
+/// anyway.
+const START_WAIT: Duration = Duration::from_millis(600);
+
+/// The time that the nodes have agreed on, and a report of the clocks that deviate from it.
+pub(crate) struct Clocks {
+    pub time: Arc<Time>,
+    report: watch::Sender<Report>,
+}
+
+impl Clocks {
+    pub fn new(time: Arc<Time>) -> Self {
+        Clocks { time, report: watch::Sender::default() }
+    }
+
+    /// Waits until the nodes agree on the time, for at most [`START_WAIT`].
+    pub async fn compared(&self) {
+        _ = timeout(START_WAIT, self.report.subscribe().wait_for(|it| it.has_time)).await;
+    }
+
+    /// Returns whether the nodes had agreed on the time at the last report.
+    pub fn has_time(&self) -> bool {
+        self.report.borrow().has_time
+    }
+
+    /// Adds a message to `health` that names the nodes with skewed clocks.
+    pub fn report(&self, health: &mut NodeHealth) {
+        let report = self.report.borrow();
+        let all = if report.has_time { &mut health.warnings } else { &mut health.problems };
+        all.extend(report.sentence());
+    }
+
+    /// Updates the clock skew report, and logs it if the set of skewed clocks has changed.
+    pub fn update_report(&self, node: u32, own: Micros, state: &State) {
+        let peers =
+            state.answers.iter().map(|(peer, (clock, _))| (crate::status::number(*peer), *clock));
+        let report = Report::new(state.offset(), own, peers.chain([(node, Interval(own, own))]));
+        let before = self.report.send_replace(report.clone());
+        let is_same = before.wrong.keys().eq(report.wrong.keys());
+        match report.sentence() {
+            Some(text) if !is_same || before.has_time != report.has_time => {
+                warn!("{text}");
+            }
+            None if !is_same => info!("the clocks of the nodes that answer agree again"),
+            _ => {}
+        }
+    }
+}
