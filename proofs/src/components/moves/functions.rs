@@ -243,7 +243,7 @@ impl Model for Functions {
         for (at, node) in world.nodes.iter().enumerate() {
             let Some(node) = node else { continue };
             actions.push(Action::Deliver(at));
-            // A read that arrives after the crash changes nothing, so one such crash stands for all.
+            // A read that arrives after the crash changes nothing, so one crash stands for all.
             let Run::Shared(request) = node.sent.1 else { continue };
             if world.crashed.is_none() && !matches!(*request, Request::Compare(_)) {
                 actions.push(Action::Crash(at));
