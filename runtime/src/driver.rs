@@ -55,6 +55,7 @@
 //! To their peers, each case looks like a crash, which the models cover.
 
 mod backlog;
+pub(crate) mod changes;
 mod commits;
 mod deadlines;
 mod detached;
@@ -371,7 +372,7 @@ where
         let mut storages = Vec::new();
         for (index, (id, _)) in self.actors.iter().enumerate() {
             let failed = |source| DriverError::Load { id: usize::from(*id), source };
-            storages.push(self.disks.load(index).map_err(failed)?);
+            storages.push((index, self.disks.load(index).map_err(failed)?));
         }
         let counters = Arc::new(AtomicCounters::default());
         let commits = Commits::new();
@@ -423,6 +424,7 @@ where
             scheduler: self.scheduler,
             in_flight: Vec::new(),
             storages,
+            pending: Arc::default(),
         })
     }
 

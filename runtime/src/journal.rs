@@ -74,6 +74,7 @@ mod plan;
 mod pressure;
 mod recovery;
 mod slices;
+pub(crate) mod store_list;
 
 pub use activity::Activity;
 pub use pressure::Pressure;
@@ -161,6 +162,7 @@ pub struct Journal<K, V> {
     /// Whether a store was added that the first record of the active journal file does not list
     /// yet.
     has_unlisted_store: bool,
+    pending: Arc<store_list::Pending<K, V>>,
     length: Length,
     room: FreeSpace,
     upgrade: Upgrade,
@@ -314,6 +316,7 @@ where
             checkpointer: Some(checkpointer),
             failed: false,
             has_unlisted_store,
+            pending: Arc::default(),
             length: Length { journal: Identity(journal), records: Arc::new(number.into()) },
             room,
             upgrade: Upgrade::default(),
@@ -367,6 +370,7 @@ where
 
     fn try_commit(&mut self, saves: &mut Vec<(usize, LmdbStore<K, V>)>) -> Result<(), DiskError> {
         self.shared.check_running()?;
+        self.change_stores()?;
         self.upgrade_if_requested()?;
         for (index, save) in saves.iter() {
             let StoreState { published, at, .. } = &self.stores[*index];
@@ -396,10 +400,7 @@ where
             // Otherwise all earlier writes would join this transaction, with their pages in memory.
             self.shared.flush()?;
         }
-        // A write to a file that has been removed is not durable.
-        self.file.check_not_moved()?;
-        self.newest.note(self.number);
-        self.length.records.store(self.number, Ordering::Release);
+        self.note_record()?;
         let record = self.number;
         for (index, save) in saves.iter() {
             let index = &mut self.stores[*index];
@@ -411,6 +412,15 @@ where
         self.shared.submit(saves, bytes);
         self.shared.filled(self.share(plan));
         if is_recorded { Ok(()) } else { self.shared.flush() }
+    }
+
+    /// Publishes the number of the record that was just written.
+    fn note_record(&mut self) -> Result<(), DiskError> {
+        // A write to a file that has been removed is not durable.
+        self.file.check_not_moved()?;
+        self.newest.note(self.number);
+        self.length.records.store(self.number, Ordering::Release);
+        Ok(())
     }
 
     /// Returns how full the active journal file is, by its bytes or by its number of writes.
@@ -540,6 +550,7 @@ where
         }
         self.newest.sync_if_idle();
         self.file.check_not_moved()?;
+        self.change_stores()?;
         self.upgrade_if_requested()?;
         self.shared.check_running()
     }

@@ -60,9 +60,9 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// The trace format that this release writes. It also reads format 4, which has no
-/// `Record::Inputs`.
-const FORMAT: u32 = 5;
+/// The trace format that this release writes. It also reads format 5, which has no
+/// `Record::Added`, and format 4, which has no `Record::Inputs` either.
+const FORMAT: u32 = 6;
 
 /// Approximate number of bytes of a store's initial rows per trace record.
 const ROWS_BYTES: usize = 1 << 20;
@@ -155,6 +155,8 @@ enum Record<'a, Msg: Clone, Timer> {
     /// External values, such as the current time, that the handler of the following `Step` record
     /// has read.
     Inputs(Vec<Vec<u8>>),
+    /// A running process starts another actor. `about` describes the process as it is now.
+    Added { id: Id, about: Cow<'a, str> },
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
@@ -263,6 +265,11 @@ impl Tracer {
         let state = P::digest(step.state, self.steps);
         write(trace, &RecordOf::<P>::Step { id, now: step.now, event, out, state });
     }
+}
+
+/// Appends the record that precedes the first step of an actor that a running process has added.
+pub(crate) fn write_added(id: Id, about: &str, trace: &mut Vec<u8>) {
+    write(trace, &Header::Added { id, about: Cow::Owned(about.to_string()) });
 }
 
 /// Observes the actors of a driver, and writes each of their steps into a trace. Create a new

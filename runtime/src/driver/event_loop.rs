@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use stateright::actor::{Actor, Envelope, Out};
 
 use super::backlog::Backlog;
+use super::changes::Pending;
 use super::commits::Commits;
 use super::detached::{Detached, Turn};
 use super::inbox::{Shared, Waiting};
@@ -81,8 +82,9 @@ pub struct Loop<A: Actor + 'static, O> {
     pub(super) scheduler: Option<Box<dyn Scheduler>>,
     /// Messages that the scheduler may deliver.
     pub(super) in_flight: Vec<Waiting<A::Msg>>,
-    /// The actors' loaded storages; empty once they have started.
-    pub(super) storages: Vec<Option<A::Storage>>,
+    /// The actors' indexes and loaded storages; empty once they have started.
+    pub(super) storages: Vec<(usize, Option<A::Storage>)>,
+    pub(super) pending: Pending<A>,
 }
 
 impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
@@ -122,12 +124,16 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             if self.scheduler.as_mut().is_some_and(|scheduler| !scheduler.may_start()) {
                 return Ok(Turn::Done(Next::Wait(Some(POLL_INTERVAL))));
             }
-            self.start()?;
+            let storages = std::mem::take(&mut self.storages);
+            self.start(storages)?;
         }
         // Release the messages whose saves are now durable before reading the inbox, so that
         // messages between local actors are handled ahead of the new batch.
         self.release();
-        self.inbox.take(&mut self.iteration.queue, self.batch, &mut self.stopped);
+        let changes = self.inbox.take(&mut self.iteration.queue, self.batch, &mut self.stopped);
+        if changes > 0 {
+            self.change_actors(changes)?;
+        }
         self.queue_fetched();
         self.end_stopped();
         let is_beside_step = self.backlog.actor.is_some_and(|index| !self.slots.has(index));
@@ -180,13 +186,15 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         Ok(Next::Wait(self.sleep_time()))
     }
 
-    /// Starts the actors, and syncs their first saves before any message is sent or handled.
-    fn start(&mut self) -> Result<(), DriverError> {
+    /// Starts actors, and syncs their first saves before any message is sent or handled.
+    pub(super) fn start(
+        &mut self,
+        storages: Vec<(usize, Option<A::Storage>)>,
+    ) -> Result<(), DriverError> {
         let now = self.clock.now();
-        let storages = std::mem::take(&mut self.storages);
         self.iteration.at_barrier = true;
         self.guarded(|this| {
-            for (index, storage) in storages.into_iter().enumerate() {
+            for (index, storage) in storages {
                 let slot = &mut this.slots[index];
                 let mut out = Out::new();
                 let state = slot.actor.on_start(slot.id, &storage, &mut out);
@@ -231,8 +239,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     fn end_stopped(&mut self) {
         for slot in self.slots.iter_mut() {
             if self.stopped[slot.index] && slot.state.is_some() {
-                slot.state = None;
-                slot.deadlines.clear();
+                slot.stop();
             }
         }
     }

@@ -60,6 +60,8 @@ struct Queue<Msg> {
     woken: bool,
     /// For each actor, whether it has stopped or was asked to.
     stopped: Vec<bool>,
+    /// How many [changes of the actors](super::changes) the loop has not taken yet.
+    changes: usize,
 }
 
 impl<Msg> Shared<Msg> {
@@ -71,6 +73,7 @@ impl<Msg> Shared<Msg> {
                 loop_waker: None,
                 woken: false,
                 stopped: vec![false; actors],
+                changes: 0,
             }),
             messages,
             bytes,
@@ -107,6 +110,17 @@ impl<Msg> Shared<Msg> {
         wake_loop(queue);
     }
 
+    /// Counts a change that starts or stops the actor with this index, and wakes the loop.
+    pub fn note_change(&self, index: usize, is_stopped: bool) {
+        let mut queue = self.lock();
+        let actors = queue.stopped.len().max(index + 1);
+        queue.stopped.resize(actors, true);
+        queue.stopped[index] = is_stopped;
+        queue.changes += 1;
+        queue.woken = true;
+        wake_loop(queue);
+    }
+
     /// Drops the queued messages, and refuses new ones.
     pub fn close(&self) {
         let mut queue = self.lock();
@@ -118,14 +132,19 @@ impl<Msg> Shared<Msg> {
     }
 
     /// Fills `batch` up to `limit` messages, and copies the actors' stop flags to `stopped`.
-    pub fn take(&self, batch: &mut VecDeque<Waiting<Msg>>, limit: usize, stopped: &mut Vec<bool>) {
+    /// Returns the number of changes of the actors that precede those messages.
+    pub fn take(
+        &self,
+        batch: &mut VecDeque<Waiting<Msg>>,
+        limit: usize,
+        stopped: &mut Vec<bool>,
+    ) -> usize {
         let mut queue = self.lock();
         queue.woken = false;
         stopped.clone_from(&queue.stopped);
         if batch.is_empty() && queue.waiting.len() <= limit {
             queue.bytes = 0;
             std::mem::swap(&mut queue.waiting, batch);
-            return;
         }
         while batch.len() < limit
             && let Some(next) = queue.waiting.pop_front()
@@ -133,6 +152,7 @@ impl<Msg> Shared<Msg> {
             queue.bytes -= next.bytes;
             batch.push_back(next);
         }
+        std::mem::take(&mut queue.changes)
     }
 
     /// Checks whether the event loop has work. If not, registers `waker` to be woken when work
@@ -174,7 +194,7 @@ impl<Msg> Inbox<Msg> {
     pub fn try_deliver_sized(&self, src: Id, msg: Msg, bytes: usize) -> bool {
         let (shared, index, msg) = (&self.shared, self.index, Box::new(msg));
         let mut queue = shared.lock();
-        if queue.stopped[index]
+        if queue.stopped.get(index) != Some(&false)
             || queue.waiting.len() >= shared.messages
             || queue.bytes.saturating_add(bytes) > shared.bytes
         {

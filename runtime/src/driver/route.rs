@@ -1,6 +1,7 @@
 //! Routes outgoing messages to a local actor or listener, or to the network.
 
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use hashbrown::HashMap;
 use stateright::actor::Id;
@@ -39,6 +40,10 @@ impl<Msg, O: Outbox<Msg> + ?Sized> Outbox<Msg> for Box<O> {
 /// thread.
 pub struct Routes<Msg> {
     here: HashMap<Id, Route<Msg>>,
+    /// The routes to actors that were started later. They take precedence.
+    added: RwLock<HashMap<Id, Route<Msg>>>,
+    /// Whether there are any, which spares most processes the lock.
+    has_added: AtomicBool,
     /// Callbacks that receive still-encoded messages, for actors whose message type is not `Msg`.
     beside: HashMap<Id, Box<ListenerOfBytes>>,
     filter: Option<Box<Filter>>,
@@ -62,7 +67,13 @@ impl<Msg> Default for Routes<Msg> {
 impl<Msg> Routes<Msg> {
     /// Creates an empty routing table.
     pub fn new() -> Self {
-        Self { here: HashMap::new(), beside: HashMap::new(), filter: None }
+        Self {
+            here: HashMap::new(),
+            added: RwLock::default(),
+            has_added: AtomicBool::new(false),
+            beside: HashMap::new(),
+            filter: None,
+        }
     }
 
     /// Routes messages for `id` to an actor's inbox.
@@ -99,7 +110,20 @@ impl<Msg> Routes<Msg> {
 
     /// Returns whether `id` has an inbox or a listener in this process.
     pub fn contains(&self, id: Id) -> bool {
-        self.here.contains_key(&id)
+        self.here.contains_key(&id) || self.added().is_some_and(|added| added.contains_key(&id))
+    }
+
+    /// Adds or replaces the routes to an actor and to a listener, while the table is in use.
+    pub(crate) fn add(&self, actor: (Id, Inbox<Msg>), listener: (Id, Box<Listener<Msg>>)) {
+        let mut added = self.added.write().unwrap_or_else(PoisonError::into_inner);
+        added.insert(actor.0, Route::Inbox(actor.1));
+        added.insert(listener.0, Route::Listener(listener.1));
+        self.has_added.store(true, Ordering::Release);
+    }
+
+    fn added(&self) -> Option<RwLockReadGuard<'_, HashMap<Id, Route<Msg>>>> {
+        let read = || self.added.read().unwrap_or_else(PoisonError::into_inner);
+        self.has_added.load(Ordering::Acquire).then(read)
     }
 
     /// Delivers undecoded bytes. Returns `false` if `dst` was not added with
@@ -116,7 +140,8 @@ impl<Msg> Routes<Msg> {
     /// Delivers a message locally, or returns it as the error if `dst` is not in this process.
     /// `bytes` is the message's size in memory, or 0 if unknown.
     pub fn deliver(&self, src: Id, dst: Id, msg: Msg, bytes: usize) -> Result<(), Msg> {
-        match self.here.get(&dst) {
+        let added = self.added();
+        match added.as_ref().and_then(|added| added.get(&dst)).or_else(|| self.here.get(&dst)) {
             Some(_) if self.filter.as_ref().is_some_and(|admits| !admits(src)) => Ok(()),
             Some(Route::Inbox(inbox)) => {
                 // The result can be ignored: a full inbox drops the message and counts the loss.

@@ -52,6 +52,12 @@ impl<A: Actor + 'static> ActorSlot<A> {
         }
     }
 
+    /// Drops the actor's state and its timers.
+    pub fn stop(&mut self) {
+        self.state = None;
+        self.deadlines.clear();
+    }
+
     /// Takes the next due timer that was set before `mark`, and that the shaper does not postpone.
     pub fn take_due(
         &mut self,
@@ -134,6 +140,12 @@ impl<A: Actor + 'static> Slots<A> {
 
     pub fn take(&mut self, index: usize) -> Box<ActorSlot<A>> {
         self.0[index].take().expect(PRESENT)
+    }
+
+    /// Puts an actor at its index, which may be a new one.
+    pub fn place(&mut self, slot: ActorSlot<A>) {
+        self.0.resize_with(self.0.len().max(slot.index + 1), || None);
+        self.put_back(Box::new(slot));
     }
 
     pub fn put_back(&mut self, slot: Box<ActorSlot<A>>) {

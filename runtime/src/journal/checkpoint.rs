@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::mem;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -47,6 +48,13 @@ pub(super) struct Save<K, V> {
     pub at_once: bool,
 }
 
+/// A change at the end of the list of stores.
+pub(super) enum StoreChange<K, V> {
+    Push(Box<LmdbDisk<K, V>>),
+    /// The sender is told when the store is closed.
+    Pop(SyncSender<()>),
+}
+
 /// The journal file that is not being appended to. A journal alternates between two files.
 pub(super) enum InactiveFile {
     /// The file may contain records that have not been applied to LMDB yet.
@@ -71,6 +79,8 @@ pub(super) struct Shared<K, V> {
 struct State<K, V> {
     /// The newest pending save of each store.
     saves: Vec<Option<Save<K, V>>>,
+    /// The changes that `saves` has, and the checkpoint thread's list of stores still lacks.
+    changes: Vec<StoreChange<K, V>>,
     /// Start of the delay until the next checkpoint; `None` if no save is pending.
     since: Option<Instant>,
     /// When the newest save was submitted.
@@ -112,6 +122,7 @@ impl<K, V> Shared<K, V> {
         let submitted = saves.iter().any(Option::is_some).into();
         let state = State {
             saves,
+            changes: Vec::new(),
             since: Some(Instant::now()),
             record,
             submitted,
@@ -155,6 +166,18 @@ impl<K, V> Shared<K, V> {
         drop(state);
         // Free the replaced saves outside the lock.
         drop(older);
+    }
+
+    /// Passes a change of the stores on. A removed store's pending save is dropped.
+    pub fn change(&self, change: StoreChange<K, V>) {
+        let mut state = self.lock();
+        match change {
+            StoreChange::Push(_) => state.saves.push(None),
+            StoreChange::Pop(_) => drop(state.saves.pop()),
+        }
+        state.changes.push(change);
+        drop(state);
+        self.work_ready.notify_one();
     }
 
     /// Requests a checkpoint, and waits until it covers all submitted saves.
@@ -234,6 +257,8 @@ impl<K, V> Shared<K, V> {
 
 /// The input of one checkpoint.
 struct Work<K, V> {
+    upgrade: Option<u32>,
+    changes: Vec<StoreChange<K, V>>,
     saves: Vec<Option<Save<K, V>>>,
     left: Option<JournalFile>,
     record: u64,
@@ -298,7 +323,8 @@ where
             let is_filling = state.plan.waits && state.latest.elapsed() < lag;
             let lag = if is_filling { lag.saturating_mul(MAX_LAGS) } else { lag };
             let is_late = state.since.is_some_and(|since| since.elapsed() >= lag);
-            let is_asked = ends || state.is_awaited || state.left.is_some() || is_late;
+            let has_changed = state.left.is_some() || !state.changes.is_empty();
+            let is_asked = ends || state.is_awaited || has_changed || is_late;
             let timeout = MAINTENANCE_INTERVAL.saturating_sub(start.elapsed());
             if is_asked || state.upgrade.is_some() || timeout.is_zero() {
                 let none = state.saves.iter().map(|_| None).collect();
@@ -306,10 +332,20 @@ where
                 if is_asked {
                     (state.since, state.is_awaited) = (None, false);
                 }
-                let State { record, submitted, .. } = *state;
+                let State { record, submitted, upgrade, .. } = *state;
                 let left = state.left.take();
                 let is_under_load = mem::take(&mut state.new_bytes) >= BUSY_BYTES || left.is_some();
-                return Work { saves, left, record, submitted, ends, is_under_load };
+                let changes = mem::take(&mut state.changes);
+                return Work {
+                    upgrade,
+                    changes,
+                    saves,
+                    left,
+                    record,
+                    submitted,
+                    ends,
+                    is_under_load,
+                };
             }
             let waited = self.shared.work_ready.wait_timeout(state, timeout);
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
@@ -318,13 +354,22 @@ where
 
     /// Does the work, and returns whether the thread goes on.
     fn checkpoint(&mut self, work: Work<K, V>) -> Result<bool, DiskError> {
-        let upgrade = self.shared.lock().upgrade;
-        if let Some(format) = upgrade {
+        let has_changed = !work.changes.is_empty();
+        for change in work.changes {
+            match change {
+                StoreChange::Push(store) => self.stores.push(*store),
+                StoreChange::Pop(done) => {
+                    self.stores.pop();
+                    _ = done.send(()); // the caller may have gone
+                }
+            }
+        }
+        if let Some(format) = work.upgrade {
             self.stores.iter_mut().try_for_each(|store| store.upgrade(self.journal, format))?;
             self.shared.lock().upgrade = None;
             self.shared.work_done.notify_all();
         }
-        let is_all = work.saves.iter().any(Option::is_some) || work.left.is_some();
+        let is_all = work.saves.iter().any(Option::is_some) || work.left.is_some() || has_changed;
         let was_behind = is_all && self.shared.is_behind.swap(false, Ordering::Relaxed);
         if !self.apply(work.saves, work.left.is_some(), was_behind)? {
             return Ok(false);

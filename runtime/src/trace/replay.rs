@@ -253,6 +253,12 @@ impl ReplayState {
                     }
                     self.replayed.starts += 1;
                 }
+                Record::Added { id, about } => {
+                    let lacked = || replay.no_trace(format!("it adds actor {}", usize::from(id)));
+                    let added = replay.rebuild(&about)?.remove(&id).ok_or_else(lacked)?;
+                    watcher.iter_mut().for_each(|it| it.starts(replay.process, id, &added.actor));
+                    replay.actors.insert(id, added);
+                }
                 Record::Rows { id, rows } => {
                     if let Some(actor) = replay.actors.get_mut(&id) {
                         actor.rows.extend(rows);
@@ -365,14 +371,19 @@ impl<P: Traced> FileReplay<'_, P> {
                 "its format is {format}, and this program reads formats 4 to {FORMAT}"
             )));
         }
-        let actors = P::actors(process, about).map_err(|why| self.no_trace(why))?;
+        self.process = process;
+        self.actors = self.rebuild(about)?;
+        Ok(())
+    }
+
+    /// Builds the process's actors from its description.
+    fn rebuild(&self, about: &str) -> Result<HashMap<Id, ActorReplay<P>>, ReplayError> {
+        let actors = P::actors(self.process, about).map_err(|why| self.no_trace(why))?;
         let actors = actors.into_iter().map(|(id, actor, client)| {
             let (rows, state, timers) = (Vec::new(), Cow::Owned(P::stopped()), TimerChecker::new());
             (id, ActorReplay { actor, client, rows, state, steps: 0, timers })
         });
-        self.actors = actors.collect();
-        self.process = process;
-        Ok(())
+        Ok(actors.collect())
     }
 
     /// Validates a client's call against the state before the step. Returns whether the event is
