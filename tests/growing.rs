@@ -1,6 +1,8 @@
 //! `chainring chains`: chains are added and removed, and keys move between them.
 
 mod cluster_mode;
+mod gateways;
+mod spanning;
 
 use crate::any_node::{ask, subscriber, with_long_deadline};
 use crate::batches::client::Client;
@@ -24,20 +26,22 @@ fn grow(cluster: &mut Cluster, nodes: usize) {
     let old = cluster.resp.len();
     cluster.add_chain(nodes);
     (old..old + nodes).for_each(|node| cluster.restart(node));
-    let early = cluster.operate("chains move --to 2 --all").unwrap_err();
-    assert!(early.contains("restart it first"), "{early}");
-    for node in 0..old {
-        cluster.restart(node);
-        eventually("it serves", || Client::of(cluster, node).ask("PING") == "PONG");
-    }
     cluster.until_healthy();
     cluster.until_newest_level();
+    cluster.until_gateways();
 }
 
 impl Cluster {
     /// Moves keys without looking for split commands.
     pub fn move_keys(&self, to: u32, keys: &str) {
         self.operate(&format!("chains move --force --to {to} {keys}")).unwrap();
+    }
+
+    /// Waits until the first node has a gateway to each chain of the cluster file.
+    fn until_gateways(&self) {
+        let file = std::fs::read_to_string(self.file()).unwrap();
+        let count = chainring::config::Cluster::parse(&file).unwrap().chains().count();
+        eventually("it has its gateways", || self.chains().chains.len() == count);
     }
 
     /// Returns the number of keys that each chain owns.
@@ -287,86 +291,6 @@ fn a_chain_that_is_added_by_editing_the_file_serves_nothing() {
     cluster.give_file(0, |text| String::from_iter(text.lines().map(widen)) + node);
     let said = cluster.refused(0);
     assert!(said.contains("chainring chains add"), "{said}");
-}
-
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
-fn status_names_chains_whose_functions_differ() {
-    let mut cluster = with_long_deadline(Protocol::Chain, &["--nodes", "2", "--chains", "2"]);
-    cluster.until_newest_level();
-    let load = "FUNCTION LOAD REPLACE #!lua~name=l\nredis.register_function('f',function()~end)";
-    cluster.kill(0);
-    let mut loader = Client::of(&cluster, 1);
-    loader.send(load);
-    eventually("the second chain has it", || {
-        let key = crate::any_node::key_of_chain(1, 2);
-        Client::of(&cluster, 1).ask(&format!("FCALL f 1 {key}")) == "nil"
-    });
-    cluster.restart_all();
-    eventually("status says so", || cluster.words().contains("have different functions"));
-    assert_eq!(ask(&cluster, 1, load), "l");
-    cluster.until_healthy();
-}
-
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
-fn subscribers_that_may_lack_a_removed_chains_messages_are_closed() {
-    let cluster = grown(1);
-    cluster.move_keys(2, "--prefix b:");
-    let mut listener = subscriber(&cluster, 0, "subscribe news");
-    let script = "return redis.call('publish', 'news', 'hello')";
-    answer(|| redis::cmd("EVAL").arg((script, 1, "b:1")).exec(&mut cluster.connect(1)));
-    listener.hears("[message news hello]");
-    cluster.operate("chains remove 2").unwrap();
-    eventually("it is closed", || listener.try_ask("PING").is_none());
-}
-
-#[test]
-fn a_chain_that_never_ran_is_removed() {
-    let mut cluster = Cluster::start(1);
-    cluster.until_newest_level();
-    cluster.add_chain(1);
-    cluster.operate("chains remove 2").unwrap();
-    cluster.add();
-    assert_eq!(cluster.resp.len(), 1);
-    cluster.until_healthy();
-}
-
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
-fn a_node_that_has_missed_a_new_chain_gives_no_count_and_asks_for_a_restart() {
-    let mut cluster = Cluster::start(3);
-    cluster.until_newest_level();
-    fill(&cluster, "a:", 10);
-    for is_second in [false, true] {
-        cluster.give_file(2, |text| text);
-        cluster.kill(2);
-        if is_second {
-            cluster.operate("chains remove 2").unwrap();
-            [0, 1].into_iter().for_each(|node| cluster.restart(node));
-        }
-        cluster.add_chain(1);
-        let id = (4 + usize::from(is_second)).to_string();
-        let mut node = crate::harness::chainring();
-        node.args(["node", "--id", &id, "--config"]).arg(cluster.file());
-        let _node = crate::harness::start(&mut node, &cluster.dir.path().join("log-added"));
-        [0, 1].into_iter().for_each(|node| cluster.restart(node));
-        eventually("they move", || {
-            cluster.operate("chains move --to 2 --prefix a: --force").is_ok()
-        });
-        cluster.restart(2);
-        eventually("it is a problem", || cluster.words().contains("cannot reach the keys"));
-        let mut listener = Client::of(&cluster, 2);
-        eventually("it keeps no subscriber", || {
-            listener.try_ask("SUBSCRIBE c").is_none_or(|said| said.starts_with('-'))
-        });
-        let said = Client::of(&cluster, 2).ask("GET a:1; DBSIZE");
-        assert_eq!(said.matches("-TRYAGAIN").count(), 2, "{said}");
-        assert!(cluster.operate("chains move --to 1 --all").unwrap_err().contains("restart it"));
-        cluster.restart(2);
-        assert_eq!(ask(&cluster, 2, "GET a:1; DBSIZE"), "1; 10");
-        eventually("they return", || cluster.operate("chains move --to 1 --all --force").is_ok());
-    }
 }
 
 #[test]

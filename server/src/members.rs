@@ -168,6 +168,11 @@ impl Members {
         self.nodes.first().map_or(0, |node| node.gateway.iter().count() as u32)
     }
 
+    /// Returns whether a node of this chain is listed.
+    pub(crate) fn has_chain(&self, chain: u32) -> bool {
+        self.nodes.iter().any(|node| node.chain == chain)
+    }
+
     fn node(&self, id: u32) -> Option<&NodeTable> {
         self.nodes.iter().find(|node| node.id == id)
     }

@@ -10,8 +10,8 @@
 //! interpreter is the [driver](chainring_runtime::driver), and a gateway's client is a
 //! `GatewayClient`. A node has one replica, in one chain or in the ring; a gateway to each chain,
 //! so that it serves every key; and a coordinator of its replica's chain, which may be a standby. A
-//! node of a ring may also have a SWIM failure detector, called a member. This file puts the parts
-//! together. They are, lowest layer first:
+//! node of a ring may also have a SWIM failure detector, called a member. The parts are, lowest
+//! layer first:
 //!
 //! | module | job |
 //! |---|---|
@@ -30,6 +30,8 @@
 //! | [`stores`], [`trace`] | create and open a node's stores; replay its recorded steps |
 //! | `service` | the node as the Redis server sees it |
 //! | `http` | metrics, health probes and the live page |
+//! | `gateways` | starts and ends gateways as chains are added and removed |
+//! | `running` | puts all of them together |
 //!
 //! [`Store`]: chainring_model::store::Store
 
@@ -40,6 +42,7 @@ mod context;
 mod descriptors;
 mod event_loop;
 mod follow;
+mod gateways;
 mod health;
 mod host;
 mod http;
@@ -59,6 +62,7 @@ mod protocol;
 mod ring;
 mod rivals;
 mod round_trips;
+mod running;
 mod server_options;
 mod service;
 mod session;
@@ -75,63 +79,28 @@ mod watchdog;
 mod witness;
 
 use crate::config::{self, Cluster, KeysError, NodeConfig, Tuning};
-use crate::resp::{Executor, Server, ServerOptions};
 use crate::status::me;
-use crate::tasks::{SpawnBoxed, spawn_blocking};
-use activity::Activity;
 use chain::ChainProtocol;
-use chainring_commands::Level;
-use chainring_commands::limits::Memory;
-use chainring_commands::shard_map::Hashing;
-use chainring_model::extension::Extension;
-use chainring_model::release::Release;
+use chainring_runtime::driver::DriverError;
 #[cfg(feature = "mutants")]
 use chainring_runtime::driver::Lead;
-use chainring_runtime::driver::{
-    Driver, DriverConfig, DriverError, Inbox, Observer, Outbox, Releases, Router, Routes,
-};
-use chainring_runtime::journal::Upgrade;
-use chainring_runtime::trace::TraceFile;
-use chainring_runtime::transport::{
-    Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
-};
-use context::{Access, AuditLink, Clocks, Context, Operate};
-use event_loop::EventLoop;
-use futures_util::future::{BoxFuture, join};
-use host::{Host, Jobs};
-use level::NodeLevel;
-use loops::Loops;
+use chainring_runtime::transport::{Transport, TransportCounters, TransportError};
+use futures_util::future::BoxFuture;
+use host::Host;
 use members::Membership;
-use observe::{ActorObservers, StatusRegistry};
-use orders::watch_coordinators;
-use peers::{
-    Stopping, clock_listener, greeting, watch_clocks, watch_contact, watch_disks, watch_levels,
-};
 #[cfg(feature = "mutants")]
 pub use protocol::lack;
-use protocol::{ActorConfig, Protocol, actors_with};
 use ring::RingProtocol;
-use serde::Serialize;
-use service::NodeService;
-use session::client::{GatewayClient, MessageSender};
-use shaper::{Heartbeats, NodeShaper};
-use stateright::actor::Id;
+use running::Running;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::time::Duration;
-use stores::{DisksOf, StoresError};
-use syncs::Timed;
+#[cfg(feature = "mutants")]
+use std::sync::Arc;
+use stores::StoresError;
 use thiserror::Error;
-use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinSet;
-use topics::dispatch;
-use watchdog::Watchdog;
-
-/// Maximum size in memory of the messages that wait for the actors. The largest entry has to fit.
-const INBOX_BYTES: usize = 2 << 30;
+use tokio::sync::oneshot;
 
 /// The reason why a node failed to start or stopped running.
 #[derive(Debug, Error)]
@@ -241,23 +210,6 @@ enum Kind {
     Ring(Running<RingProtocol>),
 }
 
-/// A node that runs a protocol.
-struct Running<P: Operate> {
-    /// The tasks that run the actors, detect a rollback and audit the replica. The node stops as
-    /// soon as any of these tasks exits.
-    actors: JoinSet<Result<(), NodeError>>,
-    inboxes: Vec<(Id, Inbox<P::Msg>)>,
-    context: Arc<Context<P>>,
-    stopping: Stopping,
-    notifier: witness::ShutdownNotifier,
-    server: Option<Server<NodeService<P>>>,
-    loops: Loops,
-    /// Background tasks, which are aborted when the node stops.
-    beside: JoinSet<()>,
-    resp: SocketAddr,
-    http: http::Port,
-}
-
 impl Node {
     /// Opens the node's stores, starts its actors, and returns when clients can connect. The
     /// process may exit safely during startup, since the stores survive a crash at any moment.
@@ -350,9 +302,9 @@ impl Node {
         transport.map(Transport::counters).unwrap_or_default()
     }
 
-    /// Serves until `shutdown` completes, then answers the requests in flight, persists the actors'
-    /// state and stops them. If an actor exits unexpectedly, the node closes all connections
-    /// immediately and stops.
+    /// Serves until `shutdown` completes or the node's chain is removed. Then it answers the
+    /// requests in flight, persists the actors' state and stops them. If an actor exits
+    /// unexpectedly, the node closes all connections immediately and stops.
     ///
     /// If this is the only node that is stopping, it first leaves its chain, which takes about one
     /// lease period. If another node is stopping too, the local coordinator stops immediately.
@@ -387,430 +339,4 @@ impl Node {
             }
         })
     }
-}
-
-impl<P: Operate> Running<P> {
-    async fn start(
-        members: Arc<Membership>,
-        base: &Path,
-        options: NodeOptions,
-        jobs: Jobs,
-    ) -> Result<Self, NodeError> {
-        let (cluster, tuning, node) = (&members.cluster(), &members.tuning, &members.own);
-        let level = Arc::new(NodeLevel::open(&node.directory(base)).map_err(StoresError::Disk)?);
-        let (deadline, memory) = (tuning.deadline(cluster), members.memory);
-        let configs = actors_with::<P>(cluster, tuning, node, deadline, Some(memory));
-        let server_options = server_options::of(cluster, tuning, node, base, configs.len())?;
-        let hashing = placement::hashing(cluster, tuning, node, base)?;
-        let http = http::Port::open(tuning.http.unwrap_or_default(), node.id).await?;
-        let (configs, disks) = open_stores::<P>(&members, hashing, configs, base).await?;
-        let (journal, room, upgrade) = (disks.activity(), disks.room(), disks.upgrade());
-        let witness = witness::Prepared::new(cluster, node, base, disks.length())?;
-        let trace = options.trace.map(|path| open_trace(path, &members, deadline)).transpose()?;
-        let config = transport_config(cluster, tuning, memory, hashing, cluster.keys(base)?);
-        let endpoint = bind(node.udp, config, level.in_use())?;
-
-        let registry = StatusRegistry::of(&configs, &members.roster);
-        let (activity, is_traced) = (Activity::new(node.replica(), tuning.busy()), trace.is_some());
-        let inputs = inputs::InputSource::new(Arc::clone(&level), Arc::clone(&activity));
-        inputs.enter(is_traced);
-        let watches = ActorObservers::of(&registry, is_traced);
-        #[cfg(feature = "otlp")]
-        let watches = observe::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
-        let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
-        let (heartbeats, transport) = (Heartbeats::new(), Arc::<OnceLock<Transport>>::default());
-        let round_trips = round_trips::RoundTrips::new(&transport);
-        let shaper = NodeShaper::<P>::new(&heartbeats, &activity, &round_trips, &journal);
-        let driver = driver.shaped(shaper);
-        #[cfg(feature = "mutants")]
-        let (is_led, driver) = match options.lead {
-            Some(Leader(make)) => (true, driver.led(make())),
-            None => (false, driver),
-        };
-        #[cfg(not(feature = "mutants"))]
-        let is_led = false;
-        let inboxes: Vec<_> = driver.inboxes().collect();
-        let post: Arc<OnceLock<Mutex<Out<P::Msg>>>> = Arc::default();
-        let clients = gateway_clients(&registry, &inboxes, &courier(Arc::clone(&post)), deadline);
-        let routes = routes(&registry, &inboxes, &clients);
-        let (of_clocks, clocks) = clock_listener();
-        let (topics, heard) = listeners::listeners(&activity, &heartbeats, of_clocks);
-        let routes = routes.beside(node.witness(), dispatch(topics, witness.listener()));
-        // Skip the rollback detector's message filter when a test scheduler drives the actors,
-        // because the schedule relies on every message being delivered.
-        let routes = Arc::new(if is_led { routes } else { routes.filter(witness.filter()) });
-
-        let (attached, mut receiver) = endpoint.attach(members.book.clone(), Arc::clone(&routes));
-        let transport_ref = transport.get_or_init(|| attached);
-        let router = Router::new(routes.clone(), transport_ref.post_by(P::purpose));
-        post.get_or_init(|| Mutex::new(router));
-        let large = receiver.carry_large_sharing(transport_ref, P::purpose, P::written_values)?;
-        let mut beside = members.run(&transport);
-        admit(&members, || _ = receiver.turn()).await?;
-        let witness = witness.start(transport_ref.urgent_post())?;
-        witness.await_verdict(&mut receiver).await?;
-        admit(&members, || ()).await?; // a late reply may report that this node was removed
-        let started = driver.start(Router::new(routes, large.post()))?;
-        let event_loop = EventLoop::new(started, P::timer_may_take_long, receiver, &activity)?;
-        let notifier = witness.notifier();
-        let mut actors = start_guards(witness, Arc::clone(&members));
-        let access =
-            follow_files(options.follow, base, &members, &server_options, &transport, &mut beside);
-        let context = Arc::new(Context {
-            node: node.clone(),
-            dir: node.directory(base),
-            clients,
-            hashing,
-            roster: Arc::clone(&members.roster),
-            members: Arc::clone(&members),
-            level,
-            activity,
-            round_trips,
-            registry,
-            transport: Arc::clone(&transport),
-            access,
-            room,
-            full: Mutex::default(),
-            findings: Default::default(),
-            reach: Mutex::default(),
-            slow: Mutex::default(),
-            clocks: Clocks::new(Arc::clone(&inputs.time)),
-            inputs,
-            http: http.address(),
-        });
-        let watchdog = Watchdog::new(&context, heartbeats, journal, is_led);
-        actors.spawn_boxed(takeover::run(jobs, event_loop, watchdog));
-        beside.spawn_boxed(watch_clocks(Arc::clone(&context), clocks));
-        let executor = start_tasks(&context, upgrade, heard.calls, &mut beside, is_led);
-        actors.spawn_boxed(audit(Arc::clone(&context), &inboxes, heard.audit));
-        let (server, resp, stopping) = (None, node.resp, heard.stopping);
-        let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;
-        let front = NodeService::of(Arc::clone(&context), executor);
-        Running { actors, inboxes, context, stopping, notifier, server, loops, beside, resp, http }
-            .open(front, server_options, heard.peers)
-            .await
-    }
-
-    /// Waits until the actors have started, and then listens for clients.
-    async fn open(
-        mut self,
-        front: NodeService<P>,
-        options: ServerOptions,
-        peers: http::PeerMessages,
-    ) -> Result<Self, NodeError> {
-        let context = &self.context;
-        let opened = async {
-            for client in &context.clients {
-                client.opened().await;
-            }
-            context.clocks.compared().await;
-            if let Some(executor) = crate::resp::Service::chains(&front) {
-                executor.await_maps().await;
-            }
-        };
-        tokio::select! {
-            () = opened => {}
-            failed = ended(&mut self.actors) => {
-                return Err(failed.err().unwrap_or(NodeError::EndedEarly));
-            }
-        }
-        let address = self.resp;
-        let failed = |source| NodeError::Resp { address, source };
-        let server = Server::bind(address, front, options).await.map_err(failed)?;
-        server.answer_as_redis(context.members.tuning.answer_as_redis == Some(true));
-        self.resp = server.local_addr().map_err(failed)?;
-        self.http.attach(Arc::clone(context), server.metrics(), peers);
-        self.server = Some(server.on(self.loops.handles.clone()));
-        Ok(self)
-    }
-
-    async fn serve(mut self, shutdown: impl Future<Output = ()>) -> Result<(), NodeError> {
-        if let Some(server) = self.server.take() {
-            let coordinator = self.context.node.coordinator_actor();
-            let coordinator = self.inboxes.iter().find(|(id, _)| *id == coordinator);
-            let (stop, stopped) = oneshot::channel::<()>();
-            let stopped = futures_util::FutureExt::shared(stopped);
-            let serves = async {
-                tokio::select! {
-                    () = server.serve(async { _ = stopped.clone().await }) => {}
-                    () = Stopping::drained(&self.context, stopped.clone()) => {}
-                }
-            };
-            let hands_over = async {
-                shutdown.await;
-                drop(stop);
-                self.stopping.hand_over(&self.context).await;
-                if let Some((_, coordinator)) = coordinator {
-                    coordinator.stop();
-                }
-            };
-            tokio::select! {
-                _ = join(serves, hands_over) => {}
-                failed = ended(&mut self.actors) => {
-                    // Dropping the server has closed all connections, so no client is left waiting
-                    // for a reply that cannot arrive.
-                    let why = failed.err().unwrap_or(NodeError::EndedEarly);
-                    error!("{why}");
-                    return Err(why);
-                }
-            }
-        }
-        self.beside.abort_all();
-        self.notifier.announce_and_wait().await;
-        self.inboxes.iter().for_each(|(_, inbox)| inbox.stop());
-        ended(&mut self.actors).await?;
-        self.notifier.announce().await;
-        Ok(())
-    }
-}
-
-/// A node's actors with their configurations, before they are started.
-type ActorsOf<P> = Vec<(ActorConfig, <P as Protocol>::Actor)>;
-
-/// Waits until the cluster's node list allows this node to serve.
-async fn admit(members: &Membership, receive: impl FnMut()) -> Result<(), NodeError> {
-    match members.admit(receive).await.map_err(NodeError::Door)? {
-        Some(witness) => Err(NodeError::OtherStores { node: members.own.id, witness }),
-        None => Ok(()),
-    }
-}
-
-/// Starts the tasks that stop a node whose disk was rolled back, or that was removed.
-fn start_guards(
-    witness: witness::Running,
-    members: Arc<Membership>,
-) -> JoinSet<Result<(), NodeError>> {
-    let mut guards = JoinSet::new();
-    guards.spawn_boxed(async { Err(witness.run_background().await) });
-    guards.spawn_boxed(until_removed(members));
-    guards
-}
-
-/// Waits until this node is removed from the cluster, and returns the error that stops it.
-async fn until_removed(members: Arc<Membership>) -> Result<(), NodeError> {
-    Err(NodeError::Door(members.until_removed().await))
-}
-
-/// Starts the tasks that watch for changes to the cluster file, the key file and the certificate.
-fn follow_files(
-    file: Option<PathBuf>,
-    base: &Path,
-    members: &Arc<Membership>,
-    options: &ServerOptions,
-    transport: &Arc<OnceLock<Transport>>,
-    beside: &mut JoinSet<()>,
-) -> Arc<Access> {
-    let cluster = members.cluster();
-    let access =
-        Arc::new(Access::new(options.tls.clone(), cluster.users_fingerprint_with(&members.tuning)));
-    if let Some(file) = file {
-        let started = (&cluster, &members.tuning);
-        let follower = server_options::Follower::new(started, &members.own, base, options, &access);
-        beside.spawn_boxed(follow::follow(file, Arc::clone(members), follower));
-        beside.spawn_boxed(keys::follow(cluster, base.to_path_buf(), Arc::clone(transport)));
-    }
-    if let Some(tls) = &options.tls {
-        beside.spawn_boxed(server_options::renew(tls.clone(), Arc::clone(&access)));
-    }
-    access
-}
-
-/// Opens a node's stores on another thread. Opening large stores takes seconds, during which the
-/// node must still react to a shutdown request.
-async fn open_stores<P: Protocol>(
-    members: &Membership,
-    hashing: Hashing,
-    actors: ActorsOf<P>,
-    base: &Path,
-) -> Result<(ActorsOf<P>, DisksOf<P>), NodeError> {
-    let (cluster, node, base) = (members.cluster(), members.own.clone(), base.to_path_buf());
-    let memory = members.memory;
-    let opening = spawn_blocking(move || {
-        let disks = stores::open::<P>(&cluster, hashing, &node, &actors, &base, memory);
-        disks.map(|disks| (actors, disks))
-    });
-    match opening.await {
-        Ok(opened) => Ok(opened?),
-        // The task is never cancelled, so this is a panic.
-        Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
-    }
-}
-
-/// Starts the background tasks that need only the node's context. Returns the executor of
-/// commands, or `None` under a test scheduler.
-fn start_tasks<P: Operate>(
-    context: &Arc<Context<P>>,
-    upgrade: Upgrade,
-    calls: mpsc::Receiver<(Id, chainring_model::kv::Value)>,
-    beside: &mut JoinSet<()>,
-    is_led: bool,
-) -> Option<Executor> {
-    context.check_removals();
-    beside.spawn_boxed(upgrade_stores(Arc::clone(context), upgrade));
-    beside.spawn_boxed(links::watch(Arc::clone(context)));
-    beside.spawn_boxed(watch_disks(Arc::clone(context)));
-    // A test scheduler replays a model's single-key operations, so disable command batches and the
-    // background tasks that could interfere with the schedule.
-    let executor = if is_led { None } else { P::executor(context, beside) };
-    if let Some(executor) = &executor {
-        executor.connect(Arc::clone(context) as _, calls, beside);
-        beside.spawn_boxed(peers::watch_memory(Arc::clone(context), executor.clone()));
-    }
-    if !is_led {
-        beside.spawn_boxed(slow_disk::watch_sync_delay(context.dir.clone()));
-        beside.spawn_boxed(watch_contact(Arc::clone(context)));
-        beside.spawn_boxed(peers::watch_taken_out(Arc::clone(context)));
-        beside.spawn_boxed(watch_coordinators(Arc::clone(context)));
-    }
-    beside.spawn_boxed(P::run_background(Arc::clone(context)));
-    executor
-}
-
-/// Raises each format on the disk once no node may go back to a release that lacks it.
-async fn upgrade_stores<P: Operate>(context: Arc<Context<P>>, upgrade: Upgrade) {
-    context.level.reached(Level::packs_rows).await;
-    upgrade.request_format(6);
-    context.level.reached(Level::journals_references).await;
-    upgrade.request_format(7);
-}
-
-/// Continuously compares the replica's data with its peers'. Returns an error if another replica
-/// shows that this node's disk was rolled back, or if the cluster uses a feature level that this
-/// release does not support.
-fn audit<P: Operate>(
-    context: Arc<Context<P>>,
-    inboxes: &[(Id, Inbox<P::Msg>)],
-    heard: mpsc::Receiver<(Id, Extension)>,
-) -> impl Future<Output = Result<(), NodeError>> + use<P> {
-    let replica = inboxes.iter().find(|(id, _)| *id == context.node.replica());
-    let link = replica.map(|(_, replica)| AuditLink { replica: replica.clone(), heard });
-    async move {
-        let (node, link) = (context.node.id, link.ok_or(NodeError::EndedEarly)?);
-        let audit = async {
-            context.level.reached(Level::has_audits).await;
-            P::audit(Arc::clone(&context), link).await
-        };
-        Err(tokio::select! {
-            witness = audit => NodeError::WentBack { node, witness },
-            error = watch_levels(Arc::clone(&context)) => StoresError::Disk(error).into(),
-        })
-    }
-}
-
-/// Waits for the first task in `actors` to exit, and returns its result.
-async fn ended(actors: &mut JoinSet<Result<(), NodeError>>) -> Result<(), NodeError> {
-    match actors.join_next().await {
-        Some(Ok(result)) => result,
-        Some(Err(_)) | None => Err(NodeError::EndedEarly),
-    }
-}
-
-fn open_trace(
-    path: PathBuf,
-    members: &Membership,
-    deadline: Duration,
-) -> Result<TraceFile, NodeError> {
-    let (cluster, mut tuning) = (members.cluster(), Tuning::default().with_deadline(deadline));
-    for node in &cluster.nodes {
-        tuning = tuning.with_addresses(node.id, members.tuning.addresses(node));
-    }
-    tuning.limits.get_or_insert_default().memory = Some(members.memory.0);
-    TraceFile::append(&path, members.own.id, &cluster.without_secrets().to_text_with(&tuning))
-        .map_err(|source| NodeError::Trace { path, source })
-}
-
-/// Binds the node's socket. A node below the level of QUIC may be joining a cluster that has it.
-fn bind(at: SocketAddr, config: TransportConfig, level: Level) -> Result<Endpoint, TransportError> {
-    let endpoint = Endpoint::bind(at, config)?;
-    Ok(if level.has_quic() { endpoint.with_quic() } else { endpoint.accepting_quic() })
-}
-
-fn transport_config(
-    cluster: &Cluster,
-    tuning: &Tuning,
-    memory: Memory,
-    hashing: Hashing,
-    keys: Vec<Key>,
-) -> TransportConfig {
-    let (number, mtu) = (cluster.wire_number_with(hashing), cluster.mtu);
-    let greeting = greeting(&cluster.announced_settings(hashing));
-    let usual = TransportConfig::default();
-    let socket_buffer = tuning.socket_buffer().map_or(usual.socket_buffer, |bytes| bytes as usize);
-    let [kept, held] = [memory.transfer_bytes(); 2];
-    TransportConfig { cluster: number, keys, mtu, greeting, socket_buffer, kept, held, ..usual }
-}
-
-type DriverOf<P> = Driver<<P as Protocol>::Actor, Timed<DisksOf<P>>>;
-
-/// Creates the driver of a node's actors, with their observer and trace.
-fn driver<P: Operate>(
-    actors: ActorsOf<P>,
-    disks: Timed<DisksOf<P>>,
-    watches: impl Observer<P::Actor> + 'static,
-    trace: Option<TraceFile>,
-) -> DriverOf<P> {
-    let actors = actors.into_iter().map(|(config, actor)| (config.id, actor)).collect();
-    let releases = Releases {
-        leaves_at_once: |actor: &P::Actor, src, dst, msg| actor.leaves_at_once(src, dst, msg),
-        barrier: |actor, msg| actor.is_barrier(msg),
-        covers: |actor, earlier, later| actor.is_covered(earlier, later),
-        waits_for_company: |actor, timer| actor.waits_for_company(timer),
-    };
-    let config = DriverConfig { inbox_bytes: INBOX_BYTES, ..DriverConfig::default() };
-    let driver = Driver::of(actors, disks, config).releases(releases);
-    match trace {
-        Some(file) => driver.observed(watches, file),
-        None => driver.observed(watches, io::sink()),
-    }
-}
-
-/// Creates the in-process client of each gateway.
-fn gateway_clients<P: Operate>(
-    registry: &StatusRegistry<P>,
-    inboxes: &[(Id, Inbox<P::Msg>)],
-    courier: &Arc<MessageSender<P::Msg>>,
-    deadline: Duration,
-) -> Vec<GatewayClient<P>> {
-    let actors = registry.actors().iter().zip(inboxes);
-    let gateways = actors.filter_map(|(status, inbox)| Some((status.config.client?, inbox)));
-    let client = |(id, gateway): (Id, &(Id, Inbox<P::Msg>))| {
-        let (courier, sizes) = (Arc::clone(courier), Arc::clone(registry.sizes()));
-        GatewayClient::new(id, gateway.clone(), courier, sizes, deadline)
-    };
-    gateways.map(client).collect()
-}
-
-/// Builds the routes to this process's actors and to the gateways' clients.
-fn routes<P: Operate>(
-    registry: &StatusRegistry<P>,
-    inboxes: &[(Id, Inbox<P::Msg>)],
-    clients: &[GatewayClient<P>],
-) -> Routes<P::Msg> {
-    let mut routes = Routes::new();
-    for (id, inbox) in inboxes {
-        routes = routes.inbox(*id, inbox.clone());
-    }
-    for (id, client) in registry.actors().iter().filter_map(|it| it.config.client).zip(clients) {
-        let client: GatewayClient<P> = client.clone();
-        routes = routes.listener(id, move |src, _, msg| client.deliver(src, msg));
-    }
-    routes
-}
-
-/// A router for senders that are not actors. It reaches local actors and the network.
-type Out<Msg> = Router<Msg, Post<Msg>>;
-
-/// Returns the function that gateway clients use to send messages. It drops them until `out` is
-/// set. The lock is rarely taken, since operations go straight to the gateway's inbox.
-fn courier<Msg>(out: Arc<OnceLock<Mutex<Out<Msg>>>>) -> Arc<MessageSender<Msg>>
-where
-    Msg: Serialize + Send + 'static,
-{
-    Arc::new(move |src, dst, msg| {
-        let Some(out) = out.get() else { return };
-        let mut out = out.lock().unwrap_or_else(PoisonError::into_inner);
-        out.flush(); // picks up changed peer addresses
-        out.send(src, dst, msg);
-        out.flush();
-    })
 }

@@ -5,7 +5,7 @@ mod list;
 mod moving;
 mod removal;
 
-use crate::cli::common::chains::{self, Refusal};
+use crate::cli::common::chains;
 use crate::cli::common::identity::Connecting;
 use crate::cli::common::machines::{Machines, on_this_machine};
 use crate::cli::common::members::{Change, spread};
@@ -13,13 +13,10 @@ use crate::cli::common::newcomer::add_chain;
 use crate::cli::common::{Where, plan};
 use crate::cli::common::{file::quoted, zones};
 use crate::cli::me;
-use chainring::config::{Cluster, Protocol};
+use chainring::config::{Addresses, Protocol};
+use chainring::internal::ClusterFile;
 use clap::{Args, Subcommand};
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
-
-/// How long nodes that have just started get to raise their feature level.
-const RAISING: Duration = Duration::from_secs(5);
 
 /// What to do with the chains.
 #[derive(Args, Debug)]
@@ -35,7 +32,7 @@ pub struct ChainsArgs {
 enum Command {
     /// Add a chain without keys.
     ///
-    /// Start its nodes, and then restart the other nodes one at a time.
+    /// Start its nodes, and then move keys to it. The other nodes keep running.
     Add(Connecting<AddArgs>),
     /// Move keys to a chain while clients use them.
     ///
@@ -78,7 +75,10 @@ pub fn run(args: ChainsArgs) -> Result<ExitCode, String> {
 fn add(args: &AddArgs) -> Result<(), String> {
     let file = &args.cluster.file();
     let change = Change::begin(file)?;
-    check_running(change.cluster())?;
+    if change.cluster().protocol == Protocol::Chain {
+        chains::await_gateways(change.cluster())
+            .map_err(|why| format!("no chain was added, because of {why}"))?;
+    }
     let given = if args.machines.is_empty() { Vec::new() } else { args.machines.nodes(1, 1)? };
     let count = if given.is_empty() { args.nodes.unwrap_or(3) as usize } else { given.len() };
     let coordinators = args.coordinators.as_ref().and_then(|number| number.parse().ok());
@@ -95,46 +95,39 @@ fn add(args: &AddArgs) -> Result<(), String> {
     };
     let tuning = change.file.tuning();
     addresses.iter_mut().try_for_each(|it| zones::fit(it, None, (change.cluster(), tuning)))?;
+    addresses.iter().try_for_each(|new| check_ports(&change.file, new))?;
     let grown = add_chain(file, &change.file, addresses, coordinators, is_local)?;
     let told = change.commit(&grown)?;
     let cluster = grown.cluster();
     let (chain, me, file) = (cluster.chains().count() as u32, me(), quoted(file));
     say!("Chain {chain} is in {file}. It has no keys yet.\n{}", spread(told));
     plan::copies(cluster).iter().for_each(|note| say!("note: {note}"));
-    say!(
-        "1. Start its nodes{}:",
-        if is_local { "" } else { ", each with this file and cluster.key" }
-    );
+    let needs = if is_local { "" } else { ", each with a copy of this file and of cluster.key" };
+    say!("1. Start its nodes{needs}:");
     for node in cluster.nodes_of(chain) {
-        let init = format!("{me} init --config {file} --id {} && ", node.id);
-        let init = if is_local { "" } else { &init };
-        say!("   {init}{me} node --config {file} --id {}", node.id);
+        let start = format!("{me} node --config {file} --id {}", node.id);
+        if is_local {
+            say!("   {start}");
+        } else {
+            let host = grown.tuning().addresses(node).udp.host().to_string();
+            say!("   {me} init --config {file} --id {} --write && {start}   # on {host}", node.id);
+        }
     }
-    say!("2. Restart the other nodes, one at a time.");
-    say!("3. Move keys: {me} chains move --to {chain} --prefix PREFIX --check --config {file}");
+    say!("2. Move keys: {me} chains move --to {chain} --prefix PREFIX --check --config {file}");
     Ok(())
 }
 
-/// Refuses a new chain while a running node could not take it.
-fn check_running(cluster: &Cluster) -> Result<(), String> {
-    let began = Instant::now();
-    for node in cluster.nodes.iter().filter(|_| cluster.protocol == Protocol::Chain) {
-        let mut status = chains::status_at(cluster, node);
-        while status.as_ref().is_ok_and(|it| !it.can_move) && began.elapsed() < RAISING {
-            std::thread::sleep(RAISING / 50);
-            status = chains::status_at(cluster, node);
+/// Refuses the ports of a machine on which a node has them already.
+fn check_ports(file: &ClusterFile, new: &Addresses) -> Result<(), String> {
+    for node in &file.cluster().nodes {
+        let old = file.tuning().addresses(node);
+        let pairs = [(old.udp, &new.udp, "--udp-port"), (old.resp, &new.resp, "--resp-port")];
+        if let Some((address, _, flag)) = pairs.iter().find(|(old, new, _)| old == *new) {
+            return Err(format!(
+                "node {} has the address {address} already: give the new nodes another {flag}",
+                node.id
+            ));
         }
-        let why = match status {
-            Ok(status) if !status.can_move => {
-                "the cluster is below feature level 3: upgrade and start all nodes".to_string()
-            }
-            Ok(status) if status.gateways as usize > cluster.chains().count() => {
-                "it has not been restarted since a chain was removed: restart it first".to_string()
-            }
-            Ok(_) | Err(Refusal::Silent(_)) => continue,
-            Err(refusal) => refusal.why(),
-        };
-        return Err(format!("no chain was added, because of node {}: {why}", node.id));
     }
     Ok(())
 }

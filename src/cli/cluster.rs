@@ -10,6 +10,7 @@ use crate::cli::common::unoptimized;
 use crate::cli::status;
 use chainring::config::{Cluster, NodeConfig};
 use chainring::local::processes::{How, Processes};
+use chainring::members::Members;
 use chainring::node::stores;
 use chainring::tell;
 use clap::Args;
@@ -133,6 +134,10 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
                 tell::say(format_args!("the nodes keep their previous cluster file: {why}"));
             }
             for (id, status) in processes.reap() {
+                if cluster.node(id).is_ok_and(|node| is_removed(node, &args.dir)) {
+                    tell::say(format_args!("node {id} is no longer in the cluster, and has ended"));
+                    continue;
+                }
                 tell::say(format_args!(
                     "node {id} exited ({status}); restart it with `{} node --config {} --id \
                      {id}`, and stop it separately afterwards",
@@ -153,6 +158,12 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
         say_who_is_left(&cluster, network.is_some());
         Ok(ExitCode::SUCCESS)
     })
+}
+
+/// Returns whether a node has been told that the cluster has forgotten it. That may be before the
+/// cluster file is written.
+fn is_removed(node: &NodeConfig, dir: &Path) -> bool {
+    Members::load(&node.directory(dir)).is_ok_and(|it| it.is_some_and(|it| it.has_forgotten(node)))
 }
 
 /// Starts the nodes, reports those that fail, and returns the rest. It fails if none starts.

@@ -117,7 +117,25 @@ fn the_first_chain_gets_new_functions_while_it_has_no_slots() {
     cluster.move_keys(1, "--slots 0-16383");
     assert_eq!(ask(&cluster, 0, "FCALL f 1 key"), "2");
     eventually("the second knows", || ranges(&cluster, 1) == [(0, 16383, 0)]);
-    assert!(ask(&cluster, 1, &load(3)).contains("has no slots"));
+    assert_eq!(ask(&cluster, 1, &load(3)), "l");
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn each_master_takes_a_change_of_functions_and_status_names_a_difference() {
+    let cluster = two_shards();
+    let load = "FUNCTION LOAD #!lua~name=l\nredis.register_function('f',function()~end)";
+    assert_eq!(ask(&cluster, 1, load), "l");
+    eventually("status says so", || cluster.words().contains("have different functions"));
+    assert_eq!(ask(&cluster, 0, load), "l");
+    cluster.until_healthy();
+    cluster.move_keys(2, "--slots 0-8191");
+    eventually("the first knows", || ranges(&cluster, 0) == [(0, 16383, 1)]);
+    for (line, reply) in [("FUNCTION DELETE l", "OK"), (load, "l")] {
+        [1, 0].into_iter().for_each(|node| assert_eq!(ask(&cluster, node, line), reply));
+    }
+    let said = cluster.operate("chains move --to 1 --slots 0-99 --force").unwrap();
+    assert!(said.contains("must reconnect"), "{said}");
 }
 
 #[test]

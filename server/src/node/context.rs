@@ -23,6 +23,7 @@ use crate::node::observe::{ActorStatus, Roster, StatusRegistry};
 use crate::node::protocol::Role;
 use crate::node::round_trips::RoundTrips;
 use crate::node::session::client::GatewayClient;
+use crate::node::session::clients::GatewayClients;
 use crate::resp::Unready;
 use chainring_commands::Level;
 use chainring_commands::limits::Limits;
@@ -42,8 +43,7 @@ pub(crate) struct Context<P: Operate> {
     pub node: NodeConfig,
     /// The directory of the node's stores.
     pub dir: PathBuf,
-    /// The client of each chain's gateway, in the order of the chains.
-    pub clients: Vec<GatewayClient<P>>,
+    pub clients: GatewayClients<P>,
     /// How keys are spread over the chains that the cluster was created with.
     pub hashing: Hashing,
     pub roster: Roster,
@@ -76,6 +76,10 @@ pub(crate) struct Context<P: Operate> {
 pub(crate) struct Findings {
     /// The problems and the warnings about moves of keys, and about what chains have in common.
     pub of_chains: Mutex<[Vec<String>; 2]>,
+    /// Why the node's gateways do not match the cluster's chains.
+    pub of_gateways: Mutex<Option<String>>,
+    /// The chains that may have keys by the node's newest map, numbered from 1.
+    pub chains_with_keys: Mutex<BTreeSet<u32>>,
     /// The progress of a move of keys out of this node's chain.
     pub moving: Mutex<Option<String>>,
     /// What the last health probe has found and when, if it failed.
@@ -102,21 +106,20 @@ impl<P: Operate> Context<P> {
         self.reach.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Tells the node's `actors` the feature level in use, once that has a feature. It repeats
-    /// that, because a full queue drops a message.
+    /// Tells the node's actors that `is_told` picks the feature level in use, once that has a
+    /// feature. It repeats that, because a full queue drops a message.
     pub async fn tell_level(
         &self,
         has_feature: fn(Level) -> bool,
-        actors: &[Id],
+        is_told: fn(Role) -> bool,
         message: fn(u32) -> P::Msg,
     ) {
         /// How often the actors are told.
         const INTERVAL: Duration = Duration::from_secs(5);
         self.level.reached(has_feature).await;
-        let Some(client) = self.clients.first() else { return };
         loop {
-            for actor in actors {
-                client.send(*actor, message(self.level.in_use().number()));
+            for actor in self.registry.actors().iter().filter(|it| is_told(it.config.role)) {
+                self.clients.first().send(actor.config.id, message(self.level.in_use().number()));
             }
             tokio::time::sleep(INTERVAL).await;
         }
@@ -128,8 +131,19 @@ impl<P: Operate> Context<P> {
     }
 
     /// Returns the status of the gateway to the chain with the zero-based index `number`.
-    pub fn gateway(&self, number: usize) -> Option<&ActorStatus<P>> {
-        self.registry.with_role(Role::Gateway).nth(number).map(|actor| &**actor)
+    pub fn gateway(&self, number: usize) -> Option<Arc<ActorStatus<P>>> {
+        self.registry.gateway(number)
+    }
+
+    /// Returns the view that this gateway knows.
+    pub fn gateway_view(&self, number: usize) -> Option<P::View> {
+        self.gateway(number)?.view()
+    }
+
+    /// Returns the client of the gateway to this node's own chain or ring.
+    pub fn own_client(&self) -> GatewayClient<P> {
+        let own = self.clients.get(self.node.chain as usize - 1);
+        own.expect("a node stops with its chain, and keeps that gateway until then")
     }
 
     /// Returns the configured limits on commands.

@@ -33,6 +33,7 @@ impl<P: Operate> Context<P> {
             zone: self.members.zone(self.node.id),
             moving: lock(&self.findings.moving).clone(),
             taken_out: lock(&self.findings.taken_out).clone(),
+            chains_with_keys: lock(&self.findings.chains_with_keys).clone(),
             ..NodeHealth::default()
         };
         self.access.report(&mut health);
@@ -48,12 +49,7 @@ impl<P: Operate> Context<P> {
         let [problems, warnings] = lock(&self.findings.of_chains).clone();
         health.problems.extend(problems);
         health.warnings.extend(warnings);
-        let chains = self.with_roster(|cluster| cluster.chains().count());
-        if chains > self.members.reached_chains() {
-            health
-                .warnings
-                .push(format!("it has to be restarted before it can reach chain {chains}"));
-        }
+        health.warnings.extend(lock(&self.findings.of_gateways).clone());
         self.report_zones(&mut health);
         P::health(self, &mut health);
         health

@@ -20,7 +20,7 @@ use chainring_commands::internal::cold;
 use chainring_commands::limits::Memory;
 use chainring_model::roster::Record;
 use chainring_runtime::transport::{AddressBook, Transport};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
@@ -40,8 +40,6 @@ pub(crate) struct Membership {
     pub memory: Memory,
     /// Says so if that is more than the node can have.
     pub memory_warning: Option<String>,
-    /// The newest replica of each chain at the start.
-    chains: Vec<u32>,
     announced: Addresses,
     dir: PathBuf,
     pub roster: Roster,
@@ -78,6 +76,10 @@ struct State {
     /// For each peer, whether its last response listed this node's current store, another store or
     /// none.
     records: BTreeMap<u32, Record>,
+    /// The UDP addresses of the nodes of removed chains, whose last datagrams are no fault.
+    of_removed_chains: BTreeSet<SocketAddr>,
+    /// Whether the list that removed this node had no other node of its chain either.
+    has_lost_own_chain: bool,
     /// The callback that validates requests to remove a node. `None` until the actors have started.
     check: Option<RemovalCheck>,
 }
@@ -111,6 +113,8 @@ impl Membership {
             has_other_chains: false,
             has_other_users: false,
             records: BTreeMap::new(),
+            of_removed_chains: BTreeSet::new(),
+            has_lost_own_chain: false,
             check: None,
         };
         let (mut cluster, mut tuning) = (cluster.clone(), tuning.clone());
@@ -134,7 +138,6 @@ impl Membership {
             memory,
             memory_warning,
             tuning,
-            chains: cluster.chains().map(|chain| cluster.newest_replica(chain)).collect(),
             announced,
             dir,
             roster: Arc::new(RwLock::new(cluster.clone())),
@@ -165,13 +168,26 @@ impl Membership {
         self.roster.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Counts the chains that the node has gateways to: those of its start that are still there.
-    pub fn reached_chains(&self) -> usize {
-        let cluster = self.roster.read().unwrap_or_else(PoisonError::into_inner);
-        let is_there = |(replica, chain): &(&u32, u32)| {
-            *chain <= cluster.first_chains() || !cluster.has_removed_chain(*chain, **replica)
-        };
-        self.chains.iter().zip(1..).take_while(is_there).count()
+    /// Returns whether a node of a chain that has been removed had this UDP address.
+    pub fn was_of_removed_chain(&self, udp: SocketAddr) -> bool {
+        self.lock().of_removed_chains.contains(&udp)
+    }
+
+    /// Returns whether this node has been removed together with its whole chain.
+    pub fn has_lost_own_chain(&self) -> bool {
+        self.lock().has_lost_own_chain
+    }
+
+    /// Returns the cluster file from which a replay builds this node's actors.
+    pub fn file_for_trace(&self, cluster: &Cluster) -> String {
+        let mut tuning = Tuning::default().with_deadline(self.tuning.deadline(cluster));
+        for node in &cluster.nodes {
+            let addresses = self.addresses(node.id);
+            tuning =
+                tuning.with_addresses(node.id, addresses.unwrap_or(self.tuning.addresses(node)));
+        }
+        tuning.limits.get_or_insert_default().memory = Some(self.memory.0);
+        cluster.without_secrets().to_text_with(&tuning)
     }
 
     /// Returns the addresses that a node announces.
@@ -255,6 +271,7 @@ impl Membership {
         if known.has_forgotten(&self.own) {
             // This node was removed, so it stops even if the rest of the node list conflicts with
             // its cluster file.
+            state.has_lost_own_chain = !known.has_chain(self.own.chain);
             state.known.forget(&self.own);
             self.removed.notify_one();
             return Ok(());
@@ -264,6 +281,9 @@ impl Membership {
         let older = self.cluster();
         let Changes { added, forgotten } = comparable(&older).changes(&comparable(&newer))?;
         for node in &forgotten {
+            if newer.has_removed_chain(node.chain, older.newest_replica(node.chain)) {
+                state.of_removed_chains.extend(self.book.address(node.replica()));
+            }
             older.actors_of(node).for_each(|actor| self.book.remove(actor));
             info!(node = node.id, "a node was removed from the cluster");
         }
@@ -305,19 +325,20 @@ impl Membership {
         *self.roster.write().unwrap_or_else(PoisonError::into_inner) = cluster;
     }
 
-    /// Saves the node list to disk if it has changed. Failure is not fatal, since the node learns
-    /// the list from its peers again after a restart.
-    async fn save(&self) {
+    /// Saves the node list to disk if it has changed, and returns whether it is saved. Most callers
+    /// go on without that, since the node learns the list from its peers again after a restart.
+    pub async fn save(&self) -> bool {
         let mut saved = self.saved.lock().await;
         let (known, dir) = (self.lock().known.clone(), self.dir.clone());
         if saved.as_ref() == Some(&known) {
-            return;
+            return true;
         }
         let Ok(done) = spawn_blocking(move || known.save(&dir).map(|()| known)).await else {
-            return;
+            return false;
         };
         note(&mut self.lock().unsaved, done.as_ref().err().cloned());
         *saved = done.ok();
+        saved.is_some()
     }
 
     /// Adds warnings to `health` about unresolved host names, failures to merge or save the node
@@ -392,7 +413,7 @@ fn comparable(cluster: &Cluster) -> Cluster {
 }
 
 /// Stores the warning `why` in `kept`, and logs it if it has changed.
-fn note(kept: &mut Option<String>, why: Option<String>) {
+pub(super) fn note(kept: &mut Option<String>, why: Option<String>) {
     if let Some(why) = why.as_ref().filter(|why| kept.as_ref() != Some(why)) {
         warn!("{why}");
     }

@@ -15,11 +15,13 @@ pub(crate) use views::SeenView;
 use self::sizes::SizeScanner;
 use self::views::Views;
 use crate::config::Cluster;
+use crate::mutex::lock;
 use crate::node::protocol::{ActorConfig, Role, Trace, Traffic};
 use crate::node::session::sizes::Sizes;
 
 use chainring_model::coordinator::View as _;
-use chainring_runtime::driver::{Observer, Step};
+use chainring_runtime::driver::{Event, Observer, Step};
+use chainring_runtime::internal::trace_added;
 use chainring_runtime::trace::Tracer;
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,14 +66,23 @@ pub(crate) trait Observe: Traffic {
 
 /// The status of each actor of a node, in the order of its actors.
 pub(crate) struct StatusRegistry<P: Observe> {
+    /// The actors that last as long as the node.
     actors: Vec<Arc<ActorStatus<P>>>,
+    /// The gateways to the chains that were added to the cluster.
+    added: Added<P>,
+    roster: Roster,
+    logged: Arc<Mutex<BTreeMap<u32, u64>>>,
     sizes: Arc<Sizes>,
     views: Arc<Views>,
 }
 
+type Added<P> = Arc<Mutex<Vec<Arc<ActorStatus<P>>>>>;
+
 /// The published status and view of one actor.
 pub(crate) struct ActorStatus<P: Observe> {
     pub config: ActorConfig,
+    /// If the actor was started while the node ran: the cluster file from which a replay builds it.
+    started_with: Option<String>,
     status: Mutex<P::Status>,
     /// The newest view that the actor knows, or `None` until the actor has started.
     view: Mutex<Option<P::View>>,
@@ -85,18 +96,45 @@ pub(crate) struct ActorStatus<P: Observe> {
 impl<P: Observe> StatusRegistry<P> {
     /// Creates a registry with an empty status for each actor.
     pub fn of(actors: &[(ActorConfig, P::Actor)], roster: &Roster) -> Self {
-        let (logged, views) = (Arc::default(), Arc::default());
-        let actor = |(config, _): &(ActorConfig, P::Actor)| {
-            Arc::new(ActorStatus {
-                config: *config,
-                status: Mutex::default(),
-                view: Mutex::new(None),
-                roster: Arc::clone(roster),
-                logged: Arc::clone(&logged),
-                views: Arc::clone(&views),
-            })
+        let mut registry = StatusRegistry {
+            actors: Vec::new(),
+            added: Arc::default(),
+            roster: Arc::clone(roster),
+            logged: Arc::default(),
+            sizes: Arc::default(),
+            views: Arc::default(),
         };
-        StatusRegistry { actors: actors.iter().map(actor).collect(), sizes: Arc::default(), views }
+        let cluster = roster.read().unwrap_or_else(PoisonError::into_inner);
+        for (config, _) in actors {
+            let status = registry.status(*config, None);
+            match config.is_added_gateway(&cluster) {
+                true => lock(&registry.added).push(status),
+                false => registry.actors.push(status),
+            }
+        }
+        registry
+    }
+
+    fn status(&self, config: ActorConfig, started_with: Option<String>) -> Arc<ActorStatus<P>> {
+        Arc::new(ActorStatus {
+            config,
+            started_with,
+            status: Mutex::default(),
+            view: Mutex::new(None),
+            roster: Arc::clone(&self.roster),
+            logged: Arc::clone(&self.logged),
+            views: Arc::clone(&self.views),
+        })
+    }
+
+    /// Adds the gateway to a new chain, which the running node builds from this cluster file.
+    pub fn push_gateway(&self, config: ActorConfig, file: String) {
+        lock(&self.added).push(self.status(config, Some(file)));
+    }
+
+    /// Removes the gateway to the last added chain.
+    pub fn pop_gateway(&self) {
+        lock(&self.added).pop();
     }
 
     /// Returns the record of which keys hold large values.
@@ -110,12 +148,22 @@ impl<P: Observe> StatusRegistry<P> {
     }
 
     /// Returns the status of every actor.
-    pub fn actors(&self) -> &[Arc<ActorStatus<P>>] {
-        &self.actors
+    pub fn actors(&self) -> Vec<Arc<ActorStatus<P>>> {
+        [&self.actors[..], &lock(&self.added)].concat()
     }
 
-    /// Returns the status of each actor that has `role`.
+    /// Returns the status of the gateway to the chain with this zero-based index.
+    pub fn gateway(&self, index: usize) -> Option<Arc<ActorStatus<P>>> {
+        let is_it = |actor: &&Arc<ActorStatus<P>>| {
+            actor.config.role == Role::Gateway && actor.config.chain as usize == index + 1
+        };
+        let added = || lock(&self.added).iter().find(is_it).cloned();
+        self.actors.iter().find(is_it).cloned().or_else(added)
+    }
+
+    /// Returns the status of each actor that has `role`. Use [`Self::gateway`] for gateways.
     pub fn with_role(&self, role: Role) -> impl Iterator<Item = &Arc<ActorStatus<P>>> {
+        debug_assert_ne!(role, Role::Gateway);
         self.actors.iter().filter(move |actor| actor.config.role == role)
     }
 }
@@ -179,28 +227,52 @@ impl<P: Observe> ActorStatus<P> {
 }
 
 /// The observers of all of a node's actors, which the driver calls after a step.
-pub(crate) struct ActorObservers<P: Observe>(Vec<Watch<P>>, SizeScanner<P>);
+pub(crate) struct ActorObservers<P: Observe> {
+    watches: Vec<Watch<P>>,
+    sizes: SizeScanner<P>,
+    added: Added<P>,
+    is_traced: bool,
+}
 
 impl<P: Observe> ActorObservers<P> {
-    /// Creates an observer for each actor in the status registry, with a tracer if `traced`.
-    pub fn of(registry: &StatusRegistry<P>, traced: bool) -> Self {
-        let watch = |actor| Watch::new(Arc::clone(actor), traced.then(Tracer::default));
-        ActorObservers(
-            registry.actors().iter().map(watch).collect(),
-            SizeScanner::new(Arc::clone(&registry.sizes)),
-        )
+    /// Creates an observer for each actor in the status registry, with a tracer if `is_traced`.
+    pub fn of(registry: &StatusRegistry<P>, is_traced: bool) -> Self {
+        let watch = |actor| Watch::new(actor, is_traced.then(Tracer::default));
+        ActorObservers {
+            watches: registry.actors().into_iter().map(watch).collect(),
+            sizes: SizeScanner::new(Arc::clone(&registry.sizes)),
+            added: Arc::clone(&registry.added),
+            is_traced,
+        }
+    }
+
+    /// Begins to observe an actor that starts, if the running node has added it.
+    #[cold]
+    fn note_start(&mut self, id: Id, trace: &mut Vec<u8>) {
+        let Some(actor) = lock(&self.added).iter().find(|it| it.config.id == id).cloned() else {
+            return;
+        };
+        let Some(file) = &actor.started_with else { return };
+        if self.is_traced {
+            trace_added(id, file, trace);
+        }
+        self.watches.retain(|watch| watch.actor.config.id != id);
+        self.watches.push(Watch::new(actor, self.is_traced.then(Tracer::default)));
     }
 }
 
 impl<P: Observe> Observer<P::Actor> for ActorObservers<P> {
     fn wants(&self, msg: &P::Msg) -> bool {
         let looks = |watch: &Watch<P>| watch.tracer.is_some() || P::awaits(&watch.notes, msg);
-        P::affects_status(msg) || SizeScanner::<P>::wants(msg) || self.0.iter().any(looks)
+        P::affects_status(msg) || SizeScanner::<P>::wants(msg) || self.watches.iter().any(looks)
     }
 
     fn step(&mut self, step: Step<'_, P::Actor>, trace: &mut Vec<u8>) {
-        self.1.observe(&step);
-        if let Some(watch) = self.0.iter_mut().find(|watch| watch.actor.config.id == step.id) {
+        if matches!(step.event, Event::Start { .. }) {
+            self.note_start(step.id, trace);
+        }
+        self.sizes.observe(&step);
+        if let Some(watch) = self.watches.iter_mut().find(|it| it.actor.config.id == step.id) {
             watch.step(step, trace);
         }
     }

@@ -10,7 +10,7 @@ mod room;
 mod stopping;
 mod taken_out;
 
-pub(crate) use clocks::{clock_listener, watch_clocks};
+pub(crate) use clocks::{Heard, clock_listener, watch_clocks};
 pub(crate) use contact::{CUT_OFF, watch_contact};
 pub(crate) use greeting::watch_levels;
 pub(crate) use links::{LinkWarnings, greeting};

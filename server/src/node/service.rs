@@ -5,10 +5,8 @@
 
 use crate::address::Address;
 use crate::node::context::{Context, Operate};
-use crate::node::session::client::GatewayClient;
 use crate::resp::{
-    ClientAddresses, DEADLINE, Executor, Lines, MembershipRequest, Position, ScanPage, Service,
-    Stored,
+    ClientAddresses, Executor, Lines, MembershipRequest, Position, ScanPage, Service, Stored,
 };
 use chainring_commands::shard_map::ShardMap;
 use chainring_model::chain::Reads;
@@ -47,7 +45,7 @@ impl<P: Operate> Service for NodeService<P> {
         let clients = &self.0.clients;
         match clients.get(self.place(&key)) {
             Some(client) => client.call(key, op, reads).await,
-            None => Outcome::Refused(Refusal::Unavailable), // every key has a gateway
+            None => Outcome::Refused(Refusal::Unavailable),
         }
     }
 
@@ -56,7 +54,7 @@ impl<P: Operate> Service for NodeService<P> {
     }
 
     fn deadline(&self) -> Duration {
-        self.0.clients.first().map_or(DEADLINE, GatewayClient::deadline)
+        self.0.clients.first().deadline()
     }
 
     fn size_hint(&self, key: &Key) -> usize {

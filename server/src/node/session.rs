@@ -6,5 +6,6 @@
 
 pub(crate) mod batches;
 pub(crate) mod client;
+pub(crate) mod clients;
 mod key_locks;
 pub(crate) mod sizes;

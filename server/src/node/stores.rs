@@ -4,6 +4,7 @@ mod added;
 mod rescue;
 mod upkeep;
 
+pub(crate) use added::retire;
 pub use rescue::{History, Rescue};
 pub use upkeep::{compact, verify};
 
@@ -236,7 +237,7 @@ fn options(role: Role) -> LmdbOptions {
 /// The directory name of the write-ahead journal that a node's stores share.
 const JOURNAL: &str = "journal";
 
-type DiskOf<P> = LmdbDisk<<P as Protocol>::Key, <P as Protocol>::Row>;
+pub(crate) type DiskOf<P> = LmdbDisk<<P as Protocol>::Key, <P as Protocol>::Row>;
 
 /// The stores of a node's actors, accessed through their write-ahead journal.
 pub(crate) type DisksOf<P> = Journal<<P as Protocol>::Key, <P as Protocol>::Row>;
@@ -251,7 +252,7 @@ pub(crate) fn open<P: Protocol>(
     memory: Memory,
 ) -> Result<DisksOf<P>, StoresError> {
     let dir = node.directory(base);
-    let retired = added::retire::<P>(cluster, &dir)?;
+    let retired = retire::<P>(cluster, cluster.first_chains(), &dir)?;
     let old = &actors[..actors.len() - count_new::<P>(cluster, actors, &retired, &dir)?];
     are_all_or_none(&dir, old.iter().map(|(actor, _)| actor.directory(cluster)))?;
     let mut disks = Vec::new();
@@ -260,34 +261,7 @@ pub(crate) fn open<P: Protocol>(
         if disks.len() >= old.len() {
             init_one::<P>(cluster, hashing, actor, &dir)?;
         }
-        let path = dir.join(actor.directory(cluster));
-        let (role, mut kind) = (actor.role, actor.kind(cluster, hashing));
-        if actor.is_added_gateway(cluster) {
-            kind = added::recorded_label(kind, &path);
-        }
-        let opened = LmdbDisk::open(&path, cluster.cluster, &kind, options(role));
-        let disk: DiskOf<P> =
-            opened.map_err(|error| match other_protocol::<P>(&path, cluster, &kind, &error) {
-                Some(found) => {
-                    StoresError::OtherProtocol { dir: path.clone(), found, what: P::NAME }
-                }
-                None => error.into(),
-            })?;
-        let found = disk.identity().to_string();
-        let named = node.store.as_ref().filter(|_| role == Role::Replica);
-        if let Some(named) = named.filter(|named| **named != found) {
-            let named = named.clone();
-            return Err(StoresError::OtherStore { dir, named, found, what: P::NAME });
-        }
-        let fits = match P::stored_view(role, &disk.store()) {
-            Some(view) => belongs::<P>(&view, cluster, actor.chain),
-            // A gateway may not have stored a view yet, and the failure detector never stores one.
-            None => matches!(role, Role::Gateway | Role::Member),
-        };
-        if !fits {
-            return Err(StoresError::OtherView { dir: path, what: P::NAME });
-        }
-        disks.push(disk);
+        disks.push(open_one::<P>(cluster, hashing, node, actor, &dir)?);
     }
     let memory = Some(memory.checkpoint_bytes());
     Ok(Journal::open_within(
@@ -297,6 +271,57 @@ pub(crate) fn open<P: Protocol>(
         JournalOptions::default(),
         memory,
     )?)
+}
+
+/// Opens one actor's store, if it matches the cluster file.
+fn open_one<P: Protocol>(
+    cluster: &Cluster,
+    hashing: Hashing,
+    node: &NodeConfig,
+    actor: &ActorConfig,
+    dir: &Path,
+) -> Result<DiskOf<P>, StoresError> {
+    let path = dir.join(actor.directory(cluster));
+    let (role, mut kind) = (actor.role, actor.kind(cluster, hashing));
+    if actor.is_added_gateway(cluster) {
+        kind = added::recorded_label(kind, &path);
+    }
+    let opened = LmdbDisk::open(&path, cluster.cluster, &kind, options(role));
+    let disk: DiskOf<P> =
+        opened.map_err(|error| match other_protocol::<P>(&path, cluster, &kind, &error) {
+            Some(found) => StoresError::OtherProtocol { dir: path.clone(), found, what: P::NAME },
+            None => error.into(),
+        })?;
+    let found = disk.identity().to_string();
+    let named = node.store.as_ref().filter(|_| role == Role::Replica);
+    if let Some(named) = named.filter(|named| **named != found) {
+        let named = named.clone();
+        return Err(StoresError::OtherStore { dir: dir.into(), named, found, what: P::NAME });
+    }
+    let fits = match P::stored_view(role, &disk.store()) {
+        Some(view) => belongs::<P>(&view, cluster, actor.chain),
+        // A gateway may not have stored a view yet, and the failure detector never stores one.
+        None => matches!(role, Role::Gateway | Role::Member),
+    };
+    if !fits {
+        return Err(StoresError::OtherView { dir: path, what: P::NAME });
+    }
+    Ok(disk)
+}
+
+/// Opens the store of a running node's gateway to a new chain. Creates it, unless an earlier
+/// attempt has.
+pub(crate) fn open_added<P: Protocol>(
+    cluster: &Cluster,
+    hashing: Hashing,
+    node: &NodeConfig,
+    gateway: &ActorConfig,
+    dir: &Path,
+) -> Result<DiskOf<P>, StoresError> {
+    if !may_be_there(&dir.join(gateway.directory(cluster)), DATA) {
+        init_one::<P>(cluster, hashing, gateway, dir)?;
+    }
+    open_one::<P>(cluster, hashing, node, gateway, dir)
 }
 
 /// Opens the replica's store of a stopped node of a ring, for tests and inspection.

@@ -58,9 +58,7 @@ impl Watchdog {
                 let others = cluster.nodes_of(chain).filter(|other| other.id != id);
                 Vec::from_iter(others.filter_map(|other| P::probe(other, 0)))
             });
-            probes
-                .into_iter()
-                .for_each(|(dst, msg)| context.clients[chain as usize - 1].send(dst, msg));
+            probes.into_iter().for_each(|(dst, msg)| context.own_client().send(dst, msg));
         };
         Watchdog {
             probe: (!is_led && !P::SERVES_BY_QUORUM).then(|| Box::new(probe) as _),

@@ -33,16 +33,14 @@ pub(crate) struct Peer {
 pub(crate) trait Backend: Send + Sync {
     /// Returns how keys were spread over the chains when the cluster was created.
     fn base(&self) -> Base;
-    /// Returns the number of chains that this node has a gateway to.
-    fn count(&self) -> usize;
     /// Returns the cluster's agreed time in microseconds since 1970, if this node knows it.
     fn micros(&self) -> Option<i64>;
     /// See [`Service::full`](super::Service::full).
     fn full(&self, chain: usize) -> Option<String>;
     /// See [`Service::size_hint`](super::Service::size_hint).
     fn size_hint(&self, key: &[u8]) -> usize;
-    /// Returns how many members the shortest chain has.
-    fn members(&self) -> usize;
+    /// Returns how many members a chain has, as far as this node knows.
+    fn members(&self, chain: usize) -> usize;
     /// Returns the local replica's commit index, if the replica is a member of `chain` and holds a
     /// lease.
     fn follows(&self, chain: usize) -> Option<u64>;

@@ -3,6 +3,7 @@
 
 mod audience;
 pub(super) mod compat;
+mod feeds;
 mod maps;
 mod relay;
 mod subscribers;
@@ -11,8 +12,8 @@ mod trackers;
 mod waiters;
 mod watchers;
 
+pub(super) use feeds::Feed;
 pub(super) use maps::SlotRanges;
-pub(super) use relay::{Feed, Relay};
 pub(super) use subscribers::{Listener, Start};
 pub(super) use trackers::{FULL_PAGE, overlap};
 pub(super) use waiters::{Moves, Purpose, Unblock, Waiter};
@@ -22,21 +23,18 @@ use chainring_commands::move_state::{self, Ownership};
 use chainring_commands::shard_map::ShardMap;
 use chainring_commands::{CountReceivers, Message, decode_signal};
 use chainring_model::front::delivery::Member;
-use chainring_model::front::reader::{Audience, Phase};
+use chainring_model::front::reader::Audience;
 use chainring_model::kv::{Effects, Table};
 use chainring_runtime::clock::{BootClock, Clock};
 use compat::Census;
-use std::sync::atomic::Ordering::Relaxed;
+use relay::Relay;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use subscribers::Subscribers;
 use subscribing::Subscribing;
 use trackers::Trackers;
 use waiters::Waiters;
-
-/// The most that one poll adds to the subscribers' timeout, so that a node that was paused does not
-/// blame the other chains. A cache grows stale in a pause too.
-const LONGEST_TICK: Duration = Duration::from_millis(500);
 
 /// The blocked clients and subscribers that wait for the replica's commits.
 #[derive(Default)]
@@ -48,9 +46,12 @@ pub(crate) struct Events {
     pub(super) subscribers: Subscribers,
     pub(super) subscribing: Arc<Subscribing>,
     pub(super) census: Census,
-    /// Set in a cluster of several chains.
+    /// Set once the node has had a gateway to a second chain.
     pub(super) relay: OnceLock<Relay>,
-    pub(super) is_backing_up: std::sync::atomic::AtomicBool,
+    feeds: Mutex<Vec<Arc<Feed>>>,
+    /// The number of chains that the node has a gateway to.
+    chains: AtomicUsize,
+    pub(super) is_backing_up: AtomicBool,
     /// The time of the last poll.
     polled: Mutex<Option<Duration>>,
 }
@@ -80,15 +81,34 @@ impl Events {
     pub(super) fn learn(&self, map: &ShardMap) {
         if self.maps.learn(map) {
             self.waiters.retry(None);
+            self.need_active_chains();
         }
     }
 
-    /// Counts the chains that this node has a gateway to, and that have not been removed since.
+    /// Counts the chains that this node has a gateway to.
+    #[inline]
     pub(super) fn chains_in_use(&self) -> usize {
-        self.relay.get().map_or(1, |relay| relay.chains.load(Relaxed))
+        self.chains.load(Relaxed)
     }
 
-    /// Returns whether keys are in a chain that was added while this node was down.
+    /// Begins to use the next chain, at a node of the chain `own`.
+    pub(super) fn add_chain(&self, own: usize) {
+        let chain = self.chains_in_use();
+        if chain > 0 {
+            self.relay.get_or_init(Relay::default);
+        }
+        if chain != own {
+            self.add_feeds(chain);
+        }
+        self.chains.store(chain + 1, Relaxed);
+    }
+
+    /// Stops using the last chain.
+    pub(super) fn remove_chain(&self) {
+        self.remove_feeds(self.chains.fetch_sub(1, Relaxed) - 1);
+    }
+
+    /// Returns whether keys are in a chain that this node has no gateway to.
     pub(super) fn lacks_a_chain(&self) -> bool {
         let is_lacked = |chain: &u32| *chain as usize >= self.chains_in_use();
         self.maps.number() > 0 && self.maps.newest().active().iter().any(is_lacked)
@@ -105,42 +125,7 @@ impl Events {
         let member = member.filter(|_| !self.lacks_a_chain());
         self.trackers.poll(member, elapsed, is_alone);
         self.subscribers.poll(member);
-        for Feed { chain, audience, reader, .. } in self.feeds_in_use() {
-            let elapsed = match audience {
-                // `PUBLISH` uses the first chain, and must reach its subscribers while another is
-                // down. The reader keeps its place there, so it still notices a gap.
-                Audience::Subscribers if *chain != 0 => continue,
-                Audience::Subscribers => elapsed.min(LONGEST_TICK),
-                Audience::Caches => elapsed,
-            };
-            reader.send_if_modified(|it| {
-                it.on_tick(elapsed).then(|| self.reset(*audience)).is_some()
-            });
-        }
-    }
-
-    /// Returns the readers of the other chains.
-    pub(super) fn feeds(&self) -> &[Feed] {
-        self.relay.get().map_or(&[], |relay| &relay.feeds)
-    }
-
-    /// Returns the same without those of chains that have been removed since the node started.
-    pub(super) fn feeds_in_use(&self) -> impl Iterator<Item = &Feed> {
-        let count = self.chains_in_use();
-        self.feeds().iter().filter(move |feed| feed.chain < count)
-    }
-
-    /// Records how many chains the cluster has now. A chain that is added later with the number of
-    /// a removed one is read only after a restart. Resets the clients for which a removed chain was
-    /// read, since they may lack its last entries.
-    pub(crate) fn set_chains(&self, count: usize) {
-        let Some(relay) = self.relay.get() else { return };
-        let removed = count..relay.chains.fetch_min(count, Relaxed);
-        for feed in relay.feeds.iter().filter(|feed| removed.contains(&feed.chain)) {
-            if matches!(feed.reader.borrow().phase(), Phase::At(_)) {
-                self.reset(feed.audience);
-            }
-        }
+        self.poll_feeds(elapsed);
     }
 
     /// Closes the subscribers, or empties the caches.

@@ -31,6 +31,7 @@ mod maps;
 mod memory;
 mod moves;
 mod relay;
+mod rounds;
 mod sharing;
 mod time_wait;
 mod wake_ups;
@@ -38,13 +39,13 @@ mod wake_ups;
 pub(super) use admission::Sender;
 pub(super) use backup::Pages;
 pub(super) use compat::Stamps;
-pub(super) use maps::{MOVE_PAUSE, Miss};
+pub(super) use maps::MOVE_PAUSE;
 pub(super) use memory::{MemoryLimit, OVER_MEMORY};
 
 use super::backend::{Backend, Failure, Run, RunResult, encoded};
 use super::budget::BULK;
 use super::cursor::Cursors;
-use super::events::{Events, Relay};
+use super::events::Events;
 use super::peers::calls::Calls;
 use super::peers::scripts::Scripts;
 use super::peers::updates::{Session, Updates};
@@ -56,13 +57,14 @@ use chainring_commands::shard_map::Hashing;
 use chainring_commands::{Answer, Answers, Header, Level, RunWriter};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
+use rounds::Rounds;
 use stateright::actor::Id;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::iter::{once, repeat_n};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use time_wait::{TimeWait, lacks_time};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
@@ -74,10 +76,8 @@ pub struct Executor(Arc<Inner>);
 
 struct Inner {
     node: Box<dyn Backend>,
-    /// For each chain, the input queue of its batching task, which answers or drops each [`Run`] by
-    /// the deadline. The chain's entry in `admissions` bounds it.
-    queues: Vec<mpsc::UnboundedSender<Run>>,
-    admissions: Vec<Admission>,
+    /// The entry of each chain that the node has ever had a gateway to.
+    admissions: RwLock<Vec<Admission>>,
     events: Arc<Events>,
     scripts: Scripts,
     cursors: Mutex<Cursors>,
@@ -87,6 +87,7 @@ struct Inner {
     memory: MemoryLimit,
     time_wait: TimeWait,
     chains: moves::Chains,
+    copies: Copies,
     awaited: wake_ups::Awaited,
     limits: OnceLock<Limits>,
     /// The smallest memory among the nodes, in MiB.
@@ -94,6 +95,10 @@ struct Inner {
     /// Whether the node has reached the newest level, and so need not be asked again.
     is_newest: AtomicBool,
 }
+
+/// The copies of all shared rows, and those of the setting alone. Concurrent copies would make each
+/// other's patches stale. A copy's result is the chains that are importing.
+type Copies = [Rounds<Result<Vec<u32>, Failure>>; 2];
 
 /// A [`Run`] for a chain, before it is submitted.
 #[derive(Clone)]
@@ -135,13 +140,9 @@ impl Executor {
         let (cursors, calls, sessions, memory, time_wait, limits) = Default::default();
         let scripts = Scripts::new(Arc::clone(&events.subscribers.updates));
         events.maps.start(node.base(), node.wants_cluster_mode());
-        if node.count() > 1 {
-            events.relay.get_or_init(|| Relay::new(node.own_chain(), node.count()));
-        }
-        Executor(Arc::new(Inner {
+        let executor = Executor(Arc::new(Inner {
             node: Box::new(node),
-            admissions: queues.iter().map(|_| Admission::new()).collect(),
-            queues,
+            admissions: RwLock::default(),
             events,
             scripts,
             cursors,
@@ -150,11 +151,37 @@ impl Executor {
             memory,
             time_wait,
             chains: Default::default(),
+            copies: Default::default(),
             awaited: Default::default(),
             limits,
             smallest_memory: AtomicU32::new(u32::MAX),
             is_newest: AtomicBool::new(false),
-        }))
+        }));
+        queues.into_iter().for_each(|queue| executor.add_chain(queue));
+        executor
+    }
+
+    /// Begins to use the next chain, whose batching task reads `queue`.
+    pub(crate) fn add_chain(&self, queue: mpsc::UnboundedSender<Run>) {
+        self.admit_to(self.events().chains_in_use(), queue);
+        self.events().add_chain(self.node().own_chain());
+    }
+
+    /// Stops using the last chain. Its commands fail once its batching task ends.
+    pub(crate) fn remove_chain(&self) {
+        self.events().remove_chain();
+    }
+
+    /// Counts the chains that the node has a gateway to.
+    #[inline]
+    pub(crate) fn chains_in_use(&self) -> u32 {
+        self.events().chains_in_use() as u32
+    }
+
+    /// Returns how many members the shortest chain with keys has.
+    pub(super) fn members(&self) -> usize {
+        let members = |chain: &u32| self.node().members(*chain as usize);
+        self.map().active().iter().map(members).min().unwrap_or(0)
     }
 
     pub(crate) fn node(&self) -> &dyn Backend {
@@ -168,6 +195,10 @@ impl Executor {
 
     pub(super) fn events(&self) -> &Arc<Events> {
         &self.0.events
+    }
+
+    pub(super) fn copies(&self) -> &Copies {
+        &self.0.copies
     }
 
     pub(super) fn scripts(&self) -> &Scripts {
@@ -268,7 +299,7 @@ impl Executor {
         (header.hides_due, header.full) = (reads == Some(Reads::Eventual), full.as_deref());
         header.over_memory = self.memory().is_exceeded();
         header.rights = user.map(User::inside_scripts).unwrap_or_default();
-        let (base, count) = (self.node().base(), self.0.queues.len() as u32);
+        let (base, count) = (self.node().base(), self.chains_in_use());
         header.home = base.placement().filter(|_| map == 0).map(|it| (it, chain as u32));
         // Otherwise a node of an earlier release may execute the run.
         if needs_route || map > 0 || count > base.chains || base.hashing == Hashing::Slot {
@@ -387,6 +418,6 @@ fn joined(first: &[u8], second: &[u8]) -> Value {
 
 impl fmt::Debug for Executor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Chains({})", self.node().count())
+        write!(f, "Chains({})", self.chains_in_use())
     }
 }

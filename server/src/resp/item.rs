@@ -139,8 +139,8 @@ pub(super) fn chain_of(
     to: Destination,
 ) -> Result<usize, Reply> {
     const NO_GATEWAY: Reply = Reply::error(
-        "TRYAGAIN the key is in a chain that was added after this node started; nothing was \
-         changed: restart this node",
+        "TRYAGAIN the key is in a chain that this node has no gateway to yet; nothing was \
+         changed",
     );
     let chain = match to {
         Destination::Chain(0) => return Ok(0),

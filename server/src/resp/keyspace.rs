@@ -1,20 +1,19 @@
 //! Lists, counts and deletes a database's keys, on chains, on a ring or through a custom `Service`.
 
 use super::backend::{Failure, encoded};
-use super::executor::{Executor, Miss, RunOptions};
+use super::executor::{Executor, RunOptions};
 use super::item::content;
 use super::mode::Mode;
 use super::scope::Scope;
 use super::service::DynService;
+use super::span::{self, Miss};
 use super::words::number;
 use super::{Position, ScanPage, ring};
 use chainring_commands::internal::cold;
-use chainring_commands::shard_map::ShardMap;
 use chainring_commands::{Answer, Answers, RunWriter, list_start};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// Starts a position that was reached by a map other than the first. Its number follows.
 const MAP_TAG: u8 = 255;
@@ -89,7 +88,8 @@ async fn slice(
         }
         after => (MAP_TAG, 0, after.unwrap_or_default()),
     };
-    let attempt = |map: Arc<ShardMap>| async move {
+    let page = span::run(executor, scope, db, |span| async move {
+        let map = &span.map;
         let has_moved = number != map.number && *from != Position::default();
         let widens = scope != Scope::Cluster && (has_moved || tag == WIDENED_TAG);
         if widens && reads.is_none() {
@@ -97,22 +97,21 @@ async fn slice(
         }
         let (scope, tag) = if widens { (Scope::Cluster, WIDENED_TAG) } else { (scope, MAP_TAG) };
         let part = if number == map.number { from.part as u32 } else { 0 };
-        let mut chains = scope.chains(&map, db).into_iter().filter(|chain| *chain >= part);
+        let mut chains = scope.chains(map, db).into_iter().filter(|chain| *chain >= part);
         let Some(chain) = chains.next() else {
             return Ok(ScanPage { keys: Vec::new(), next: None });
         };
         let goes_on = (number, from.part) == (map.number, chain as usize) && !after.is_empty();
         let options = RunOptions { reads, ..RunOptions::default() };
-        let answers =
-            executor.ask_by(&map, chain, options, &item(goes_on.then_some(after))).await?;
+        let answers = span.ask(chain, options, &item(goes_on.then_some(after))).await?;
         let Some(Answer::Page(page)) = Answers::new(&answers).next() else {
             return Err(Miss::Failed(Failure::TooLarge));
         };
         let next = page.next.map(|after| (chain, after)).or(chains.next().map(|it| (it, &[][..])));
         let next = next.map(|(chain, after)| position((tag, map.number), chain, after));
         Ok(ScanPage { keys: page.names.into_iter().map(Key::from).collect(), next })
-    };
-    executor.by_one_map(attempt).await
+    });
+    page.await
 }
 
 /// Builds the position after a key of a chain, or at its start if `after` is empty.
@@ -169,16 +168,12 @@ async fn of_each(
 ) -> Option<Vec<Vec<u8>>> {
     let (item, options) =
         (&encoded(write), RunOptions { reads: Some(Reads::Any), ..Default::default() });
-    let attempt = |map: Arc<ShardMap>| async move {
-        let mut all = Vec::new();
-        for chain in scope.chains(&map, db) {
-            all.push(executor.ask_by(&map, chain, options, item).await?);
-        }
-        Ok(all)
-    };
+    let all = span::run(executor, scope, db, |span| async move {
+        span.each(|chain| span.ask(chain, options, item)).await
+    });
     let content = |answers: &Value| match Answers::new(answers).next()? {
         Answer::Reply(reply) => content(reply).map(Vec::from),
         _ => None,
     };
-    executor.by_one_map(attempt).await.ok()?.iter().map(content).collect()
+    all.await.ok()?.iter().map(content).collect()
 }

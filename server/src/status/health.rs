@@ -52,4 +52,6 @@ pub struct NodeHealth {
     /// The other nodes that it knows to have been told to leave, or to have been force-removed from
     /// a ring.
     pub taken_out: BTreeSet<u32>,
+    /// The chains that may have keys, as far as it knows. Empty on a ring.
+    pub chains_with_keys: BTreeSet<u32>,
 }

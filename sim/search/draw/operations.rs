@@ -227,7 +227,10 @@ fn add_chain(draw: &mut Draw) {
             .filter(|to| **to != from)
             .for_each(|to| draw.step(format!("copy-file {from} {to}")));
     }
-    restart(draw, old, "stop HOST for 0s");
+    // Only the nodes of an earlier release need this.
+    if draw.header.contains("earlier") || draw.chance(0.3) {
+        restart(draw, old, "stop HOST for 0s");
+    }
     draw.chains.push(new);
 }
 

@@ -124,6 +124,13 @@ fn move_keys(args: &MoveArgs, cluster: &Cluster, keys: Selection) -> Result<(), 
     if mode == Mode::Check {
         return Ok(());
     }
+    if status.is_cluster_mode && !status.map.owners(&Selection::ALL).contains(&target) {
+        say!(
+            "These are the first slots of chain {}. Running cluster clients must reconnect before \
+             they count, scan or flush keys, or they leave that chain out.",
+            args.to
+        );
+    }
     let (_, status) = chains::status(cluster).map_err(Refusal::why)?;
     match status.map.owners(&keys).into_iter().find(|owner| *owner != target) {
         Some(owner) => Err(format!("another move has taken some keys to chain {}", owner + 1)),
@@ -149,17 +156,7 @@ pub(super) fn check_gateways(cluster: &Cluster, target: u32) -> Result<(), Strin
     if target > count {
         return Err(format!("there is no chain {target}; `chainring chains add` adds one"));
     }
-    for node in &cluster.nodes {
-        let why = match chains::status_at(cluster, node) {
-            Ok(status) if status.reached < count => {
-                format!("it has not been restarted since chain {count} was added: restart it first")
-            }
-            Ok(_) | Err(Refusal::Silent(_)) => continue,
-            Err(refusal) => refusal.why(),
-        };
-        return Err(format!("nothing was moved, because of node {}: {why}", node.id));
-    }
-    Ok(())
+    chains::await_gateways(cluster).map_err(|why| format!("nothing was moved, because of {why}"))
 }
 
 /// Cancels the running move.

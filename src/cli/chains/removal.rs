@@ -7,7 +7,7 @@ use super::moving::{carry_out, check_gateways};
 use crate::cli::common::Where;
 use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::members::{Change, spread};
-use crate::cli::common::moves::{Move, of_chain, settle};
+use crate::cli::common::moves::{Move, is_down_and_empty, settle};
 use chainring::config::KEY_FILE;
 use chainring::internal::ClusterFile;
 use chainring_commands::move_state::{ChainsStatus, Mode, Status};
@@ -47,7 +47,7 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
         let (keys, mode, watch) = (Selection::ALL, Mode::Force, Duration::ZERO);
         carry_out(cluster, &Move { keys, source: chain - 1, target: to - 1, mode, watch })?;
     }
-    if !is_down_and_empty(&status, chain - 1) {
+    if !needs_no_closing(&status, chain - 1) {
         settle(cluster)?;
         // Ask again, since a chain may have been added during the move.
         begin(file, *chain)?;
@@ -79,13 +79,11 @@ fn begin(file: &Path, chain: u32) -> Result<(Change<'_>, ClusterFile), String> {
     Ok((change, rest))
 }
 
-/// Returns whether the last chain does not answer, and all others agree that it has no keys and is
-/// getting none. A move to it cannot be ordered while it is down.
-fn is_down_and_empty(status: &ChainsStatus, last: u32) -> bool {
-    let of = |chain| of_chain(status, chain);
+/// Returns whether the last chain does not answer, and those that do agree that it has no keys and
+/// is getting none. A move to it cannot be ordered while it is down.
+fn needs_no_closing(status: &ChainsStatus, last: u32) -> bool {
     let agrees = |it: &Status| {
         it.orders.open.is_none() && it.ownership.plan().is_none() && it.ownership.map == status.map
     };
-    let has_keys = status.map.active().contains(&last);
-    of(last).is_none() && !has_keys && (0..last).all(|chain| of(chain).is_some_and(agrees))
+    is_down_and_empty(status, last) && status.chains.iter().flatten().all(agrees)
 }

@@ -1,8 +1,9 @@
 //! Asks a cluster's nodes which keys its chains have.
 
 use super::failure::{Cause, Failure};
-use super::way;
+use super::{plural, way};
 use chainring::config::{Cluster, NodeConfig, Tuning};
+use chainring::status::me;
 use chainring_commands::move_state::ChainsStatus;
 use chainring_commands::shard_map::{Base, Hashing, ShardMap};
 use redis::{Cmd, FromRedisValue, RedisError};
@@ -12,6 +13,9 @@ use std::time::{Duration, Instant};
 
 /// How long a node may take to answer. It waits a second or two for a chain that is down.
 const PATIENCE: Duration = Duration::from_secs(8);
+
+/// How long nodes get to raise their feature level, and to follow a change of the chains.
+const CATCHING_UP: Duration = Duration::from_secs(5);
 
 /// The warning for a chain that continues from older data while another one is down.
 pub const OLD_PLACEMENT: &str = "Another chain does not answer: start it first if you can. If keys \
@@ -112,6 +116,39 @@ pub fn status(cluster: &Cluster) -> Result<(&NodeConfig, ChainsStatus), Refusal>
         }
     }
     best.ok_or(refusal)
+}
+
+/// Waits briefly until each running node has a gateway to each chain of the file, and to no other.
+///
+/// # Errors
+/// With the node that has not, and the reason.
+pub fn await_gateways(cluster: &Cluster) -> Result<(), String> {
+    let count = cluster.chains().count() as u32;
+    let obstacle = |node| match status_at(cluster, node) {
+        Ok(status) if !status.can_move => Ok(Some(
+            "the cluster is below feature level 3: upgrade and start all nodes".to_string(),
+        )),
+        Ok(status) if status.reached < count || status.gateways > count => Ok(Some(format!(
+            "the cluster file has {}, but the node has gateways to {}. Compare the files, and see \
+             `{} status`. A node of release 0.1.10 needs a restart",
+            plural::count(count as usize, "chain", "chains"),
+            if status.reached < count { status.reached } else { status.gateways },
+            me()
+        ))),
+        Ok(_) | Err(Refusal::Silent(_)) => Ok(None),
+        Err(refusal) => Err(refusal.why()),
+    };
+    let began = Instant::now();
+    for node in &cluster.nodes {
+        let failed = |why| format!("node {}: {why}", node.id);
+        while let Some(why) = obstacle(node).map_err(failed)? {
+            if began.elapsed() > CATCHING_UP {
+                return Err(failed(why));
+            }
+            std::thread::sleep(CATCHING_UP / 50);
+        }
+    }
+    Ok(())
 }
 
 /// Returns an error if a node knows of keys in a chain that the cluster file lacks.

@@ -170,6 +170,13 @@ pub fn of_chain(status: &ChainsStatus, chain: u32) -> Option<&Status> {
     status.chains.get(chain as usize)?.as_ref()
 }
 
+/// Returns whether a chain, numbered from 0, does not answer and has no keys. All chains with keys
+/// have to answer for that, since one that had given it some would say so.
+pub fn is_down_and_empty(status: &ChainsStatus, chain: u32) -> bool {
+    let active = status.map.active();
+    of_chain(status, chain).is_none() && active.iter().all(|it| of_chain(status, *it).is_some())
+}
+
 /// Returns the move whose order is open. It stays open for a while after the move has ended.
 fn ordered(status: &ChainsStatus) -> Option<&Plan> {
     of_chain(status, 0)?.orders.open.as_ref()
@@ -220,7 +227,7 @@ pub fn wait<T>(
 }
 
 /// Waits until no move is running, each chain has erased what it has given away, and all have the
-/// newest map.
+/// newest map. A chain without keys need not answer.
 pub fn settle(cluster: &Cluster) -> Result<(), String> {
     let mut shown = Instant::now();
     wait(cluster, |status| {
@@ -232,7 +239,10 @@ pub fn settle(cluster: &Cluster) -> Result<(), String> {
             Role::Idle => it.ownership.map == status.map && it.orders.open.is_none(),
             ref role => *role == Role::Closed,
         };
-        status.chains.iter().all(|it| it.as_ref().is_some_and(is_settled)).then_some(())
+        let has_settled = |(chain, it): (u32, &Option<Status>)| {
+            it.as_ref().map_or_else(|| is_down_and_empty(status, chain), is_settled)
+        };
+        (0..).zip(&status.chains).all(has_settled).then_some(())
     })
 }
 

@@ -9,7 +9,7 @@
 use super::{Export, now};
 use crate::cli::common::archive::{Manifest, Moment, Packer};
 use crate::cli::common::chains::{self, Refusal};
-use crate::cli::common::moves::of_chain;
+use crate::cli::common::moves::{is_down_and_empty, of_chain};
 use crate::cli::common::pages::PATIENCE;
 use crate::cli::common::{Where, failure, login, output, way};
 use chainring::config::{Cluster, NodeConfig, Protocol};
@@ -69,12 +69,18 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
     } else {
         let status = settled(&cluster, &left_out)?;
         manifest.cluster_mode = status.as_ref().is_some_and(|it| it.is_cluster_mode);
+        let is_skipped = |chain: &u32| {
+            left_out.contains(chain)
+                || args.chain.is_empty()
+                    && status.as_ref().is_some_and(|it| is_down_and_empty(it, chain - 1))
+        };
+        let chains = Vec::from_iter(cluster.chains().filter(|chain| !is_skipped(chain)));
         let map = status.map(|it| it.map);
         let is_plain = |it: &ShardMap| {
             it.base().placement().is_some() && it.active().len() == cluster.chains().count()
         };
         map.iter().filter(|it| it.number > 0 || !is_plain(it)).for_each(|it| manifest.set_map(it));
-        for chain in cluster.chains().filter(|chain| !left_out.contains(chain)) {
+        for chain in chains {
             let is_meant = |node: &&NodeConfig| {
                 chosen.is_none_or(|chosen| chosen.chain != chain || chosen.id == node.id)
             };

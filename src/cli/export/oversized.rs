@@ -4,6 +4,8 @@
 //! That needs the same user as `backup`.
 
 use super::{Export, backup};
+use crate::cli::common::chains;
+use crate::cli::common::moves::is_down_and_empty;
 use chainring::config::Cluster;
 use chainring_tools::snapshot;
 use std::io::Write;
@@ -24,7 +26,10 @@ pub(super) fn copy(cluster: &Cluster, export: &mut Export<impl Write>) -> Result
         b"FUNCTION" => has_functions,
         _ => keys.contains(&(db, key.into())),
     };
-    for chain in cluster.chains() {
+    let status = (cluster.chains().count() > 1).then(|| chains::status(cluster).ok()).flatten();
+    let is_needed =
+        |chain: &u32| status.as_ref().is_none_or(|(_, it)| !is_down_and_empty(it, chain - 1));
+    for chain in cluster.chains().filter(is_needed) {
         let nodes = Vec::from_iter(cluster.nodes_of(chain));
         let (mut connection, _) = backup::begin(cluster, chain, &nodes).map_err(failed)?;
         let copied = snapshot::copy(&mut connection, &mut export.to, Some(&is_wanted));

@@ -13,6 +13,7 @@ use super::staging::Staging;
 use super::writes::Writes;
 use super::{has_keys, placement, write};
 use crate::cli::common::archive::Archive;
+use crate::cli::common::archive::Manifest;
 use crate::cli::common::file::{self, CLUSTER_FILE, USUAL_DIR, find, read};
 use crate::cli::common::keys::DATABASES;
 use crate::cli::common::pages::{self, PATIENCE};
@@ -76,7 +77,7 @@ pub fn run(args: &RestoreArgs) -> Result<ExitCode, String> {
         say!("Restored {description}");
         return Ok(ExitCode::SUCCESS);
     }
-    let had = archive.manifest.chains.len() as u32;
+    let had = chains_of(&archive.manifest);
     let usual = if had == 0 { Protocol::Ring } else { Protocol::Chain };
     let protocol = args.protocol.map_or(usual, Protocol::from);
     let chains = args.chains.unwrap_or(if protocol == Protocol::Chain { had.max(1) } else { 1 });
@@ -96,6 +97,14 @@ pub fn run(args: &RestoreArgs) -> Result<ExitCode, String> {
         crate::cli::common::file::quoted(&args.dir)
     );
     Ok(ExitCode::SUCCESS)
+}
+
+/// Counts the chains that a backup is of. A whole one skips a chain that was down and had no keys,
+/// but the later chains keep their numbers.
+fn chains_of(manifest: &Manifest) -> u32 {
+    let last = manifest.chains.last().filter(|_| manifest.left_out.is_empty());
+    let first = manifest.map().map_or(0, |map| map.base().chains);
+    last.map_or(manifest.chains.len() as u32, |moment| moment.chain.max(first))
 }
 
 fn nothing(why: String) -> String {

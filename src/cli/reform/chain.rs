@@ -216,6 +216,7 @@ mod tests {
             false_suspicions: 0,
         };
         let report = |nodes, coordinators| Report {
+            empty: Vec::new(),
             busy: Vec::new(),
             stalled: Default::default(),
             cluster: 1,

@@ -70,6 +70,13 @@ impl Health {
         self.0.keys().next().copied()
     }
 
+    /// Whether the nodes that say which chains have keys all leave this one out.
+    pub fn is_empty(&self, chain: u32) -> bool {
+        let said = self.0.values().map(|it| &it.health.chains_with_keys);
+        let with_keys = BTreeSet::from_iter(said.flatten());
+        !with_keys.is_empty() && !with_keys.contains(&chain)
+    }
+
     /// Whether an operator has taken a node out. Its peers speak for one that does not answer.
     pub fn is_leaving(&self, node: u32) -> bool {
         match self.0.get(&node) {

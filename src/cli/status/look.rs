@@ -61,6 +61,9 @@ trait Survey: Display + Serialize {
     /// Keeps the nodes that an operator has taken out from counting as missing.
     fn excuse_leavers(&mut self, health: &Health);
 
+    /// Notes the chains that have no keys.
+    fn note_empty(&mut self, _health: &Health) {}
+
     /// Notes and returns the chains with a busy member. They are slow, and not stalled.
     fn note_busy(&mut self, _health: &Health) -> Vec<u32> {
         Vec::new()
@@ -106,6 +109,11 @@ impl Survey for Report {
 
     fn stall(&mut self, chains: Waiting) {
         self.stalled = chains;
+    }
+
+    fn note_empty(&mut self, health: &Health) {
+        let chains = self.chains.iter().map(|chain| chain.chain);
+        self.empty = chains.filter(|chain| health.is_empty(*chain)).collect();
     }
 
     fn note_busy(&mut self, health: &Health) -> Vec<u32> {
@@ -178,6 +186,7 @@ fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Res
         let (answers, health) = Health::split(cluster, &replies);
         let mut report = R::of(cluster, &answers);
         report.excuse_leavers(&health);
+        report.note_empty(&health);
         let mut absent = Absences::with_unlisted(health.unlisted_actors(cluster));
         for (node, reply) in cluster.nodes.iter().zip(&replies) {
             if let Err(failure) = reply {

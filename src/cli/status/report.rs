@@ -19,6 +19,8 @@ pub struct Report {
     pub stalled: BTreeMap<u32, u64>,
     /// The chains with a member that is working on a long command.
     pub busy: Vec<u32>,
+    /// The chains that have no keys, so that no client needs them.
+    pub empty: Vec<u32>,
     /// What is wrong between its nodes.
     #[serde(flatten)]
     pub links: Links,
@@ -148,6 +150,7 @@ impl Report {
             cluster: cluster.cluster,
             chains,
             stalled: BTreeMap::new(),
+            empty: Vec::new(),
             busy: Vec::new(),
             links,
         }

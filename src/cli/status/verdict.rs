@@ -115,6 +115,16 @@ fn worst(verdicts: Vec<(String, Verdict)>) -> Verdict {
     Verdict { state, why: why.join("; ") }
 }
 
+/// Returns the verdict of a chain that has no keys, and so keeps none from being written.
+fn without_keys(verdict: Verdict) -> Verdict {
+    match verdict.state {
+        State::Down => {
+            Verdict { state: State::Degraded, why: format!("it has no keys; {}", verdict.why) }
+        }
+        State::Healthy | State::Degraded => verdict,
+    }
+}
+
 impl Report {
     /// Returns the cluster's verdict.
     pub fn verdict(&self, cluster: &Cluster, absent: &Absences) -> Verdict {
@@ -127,6 +137,8 @@ impl Report {
                         Some(committed) => stalled(*committed, &verdict),
                         None => verdict,
                     };
+                    let is_empty = self.empty.contains(&chain.chain);
+                    let verdict = if is_empty { without_keys(verdict) } else { verdict };
                     (format!("chain {}", chain.chain), verdict)
                 })
                 .collect(),

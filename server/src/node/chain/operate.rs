@@ -81,8 +81,7 @@ impl Operate for ChainProtocol {
     }
 
     async fn run_background(node: Arc<Context<Self>>) {
-        let actors = Vec::from_iter(node.registry.actors().iter().map(|actor| actor.config.id));
-        let levels = node.tell_level(Level::reads_pages_ahead, &actors, Message::Level);
+        let levels = node.tell_level(Level::reads_pages_ahead, |_| true, Message::Level);
         tokio::join!(levels, warnings::run(&node));
     }
 }

@@ -7,7 +7,8 @@ use crate::mutex::lock;
 use crate::node::chain::ChainProtocol;
 use crate::node::context::{Context, Notice};
 use crate::node::protocol::Role;
-use crate::node::session::batches::gather;
+use crate::node::session::batches::start_gathering;
+use crate::resp::keep_shared_rows_equal;
 use crate::resp::{Backend, BackupSnapshot, Events, Executor, Peer, ReadSnapshot, Unready};
 use crate::tasks::SpawnBoxed;
 use chainring_commands::internal::cold;
@@ -26,7 +27,6 @@ use std::sync::atomic::{
     Ordering::{Relaxed, SeqCst},
 };
 use std::time::Duration;
-use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -49,22 +49,15 @@ struct Node {
 
 /// Starts the tasks that batch commands, delete expired keys, move keys and poll the replica.
 pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<()>) -> Executor {
-    let (queues, mut batchers): (_, Vec<_>) = (context.clients.iter())
-        .map(|client| {
-            #[expect(clippy::disallowed_methods, reason = "each run has a share of the admission")]
-            let (runs, gathered) = mpsc::unbounded_channel();
-            (
-                runs,
-                tasks.spawn_boxed(gather(client.clone(), gathered, Arc::clone(&context.activity))),
-            )
-        })
-        .unzip();
+    // The tasks of added chains end with their gateways: see `gateways`.
+    let first_chains = context.clients.all().into_iter().take(context.base().chains as usize);
+    let queues = first_chains.map(|it| start_gathering(it, &context.activity, tasks)).collect();
     let node = Node { context: Arc::clone(context) };
     let events = Arc::new(Events::default());
     let (listener, sizes) = (Arc::clone(&events), Arc::clone(context.registry.sizes()));
     let was_large = Arc::<AtomicBool>::default();
     let is_large = Arc::clone(&was_large);
-    context.clients[node.own()].on_commit(move |index, effects| {
+    context.own_client().on_commit(move |index, effects| {
         for (key, value) in effects.writes.iter().take_while(|(key, _)| key.table() != Table::Parts)
         {
             let value = value.as_deref().unwrap_or_default();
@@ -85,16 +78,15 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     tasks.spawn_boxed(announce_commits(node.clone(), executor.clone()));
     tasks.spawn_boxed(executor.clone().answer_census());
     tasks.spawn_boxed(executor.clone().watch_chains());
+    tasks.spawn_boxed(keep_shared_rows_equal(executor.clone()));
+    let polled = executor.clone();
     tasks.spawn_boxed(async move {
         let mut look = interval(POLL_INTERVAL);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             look.tick().await;
             let is_alone = node.context.with_roster(|cluster| cluster.nodes.len() == 1);
-            let chains = node.context.members.reached_chains();
-            events.set_chains(chains);
-            // Fails the commands that wait for a removed chain. Some of them have no deadline.
-            batchers.drain(chains.min(batchers.len())..).for_each(|batcher| batcher.abort());
+            *lock(&node.context.findings.chains_with_keys) = polled.chains_with_keys();
             events.poll(node.member(node.own()), is_alone);
         }
     });
@@ -150,12 +142,8 @@ impl Backend for Node {
         self.context.base()
     }
 
-    fn count(&self) -> usize {
-        self.context.clients.len()
-    }
-
     fn is_head(&self) -> bool {
-        let view = self.context.gateway(self.own()).and_then(|gateway| gateway.view());
+        let view = self.context.gateway_view(self.own());
         view.and_then(|view| view.head()) == Some(self.context.node.replica())
     }
 
@@ -193,11 +181,11 @@ impl Backend for Node {
     }
 
     fn deadline(&self) -> Duration {
-        self.context.clients[0].deadline()
+        self.context.clients.first().deadline()
     }
 
     fn round_trip(&self) -> Duration {
-        self.context.clients[0].round_trip()
+        self.context.clients.first().round_trip()
     }
 
     fn unready(&self) -> Option<Unready> {
@@ -236,9 +224,8 @@ impl Backend for Node {
         self.context.registry.sizes().of(key)
     }
 
-    fn members(&self) -> usize {
-        let views = self.context.registry.with_role(Role::Gateway).filter_map(|it| it.view());
-        views.map(|view| view.chain.len()).min().unwrap_or(0)
+    fn members(&self, chain: usize) -> usize {
+        self.context.gateway_view(chain).map_or(0, |view| view.chain.len())
     }
 
     fn follows(&self, chain: usize) -> Option<u64> {

@@ -41,7 +41,7 @@ impl<P: Operate> Context<P> {
     /// Returns the sections of `INFO`.
     pub fn sections(&self) -> Vec<(String, Lines)> {
         let line = |name: &str, value: String| (name.to_string(), value);
-        let under_way: usize = self.clients.iter().map(GatewayClient::under_way).sum();
+        let under_way: usize = self.clients.all().iter().map(GatewayClient::under_way).sum();
         let is_in_contact = self.reach().minority.is_none();
         let mut chainring = vec![
             line("protocol", P::NAME.to_string()),

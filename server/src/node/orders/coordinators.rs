@@ -78,7 +78,7 @@ impl<P: Operate> Context<P> {
 
     /// Returns the newest view of a chain that any actor of this node knows.
     pub fn newest_view(&self, chain: u32) -> Option<P::View> {
-        let actors = self.registry.actors().iter().filter(|it| it.config.chain == chain);
+        let actors = self.registry.actors().into_iter().filter(|it| it.config.chain == chain);
         actors.filter_map(|actor| actor.view()).max_by_key(View::epoch)
     }
 
@@ -90,9 +90,7 @@ impl<P: Operate> Context<P> {
     }
 
     fn tell(&self, coordinator: Id, msg: MsgOf<P::View>) {
-        if let Some(client) = self.clients.get(self.node.chain as usize - 1) {
-            client.send(coordinator, P::of_views(msg));
-        }
+        self.own_client().send(coordinator, P::of_views(msg));
     }
 
     /// Proposes this node's standby coordinator as the replacement for a coordinator whose node was
@@ -132,9 +130,9 @@ impl<P: Operate> Context<P> {
             let mut others = self.with_roster(|it| it.coordinator_actors(actor.config.chain));
             others.retain(|other| !view.coordinators().contains(other));
             let other = round.checked_rem(others.len()).map(|place| others[place]);
-            if let Some((other, client)) = other.zip(self.clients.first()) {
+            if let Some(other) = other {
                 let ask = P::of_views(Msg::Ask(Ask { epoch: view.epoch() }));
-                client.send_for(actor.config.id, other, ask);
+                self.clients.first().send_for(actor.config.id, other, ask);
             }
         }
     }

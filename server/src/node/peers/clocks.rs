@@ -8,7 +8,6 @@
 
 use crate::config::{NodeConfig, Protocol};
 use crate::node::context::{Context, Operate};
-use crate::node::observe::ActorStatus;
 use crate::node::time::monotonic;
 use crate::node::topics::{CLOCKS, Listener};
 use chainring_commands::internal::cold;
@@ -95,7 +94,7 @@ impl<P: Operate> Context<P> {
     /// Builds the `ClockActor` from the current peers, quorum size and clock readings.
     fn timekeeper(&self) -> ClockActor {
         let own = &self.node;
-        let view = |index| self.gateway(index).and_then(ActorStatus::view);
+        let view = |index| self.gateway_view(index);
         let (protocol, mut nodes): (_, Vec<_>) = self.with_roster(|cluster| {
             (
                 cluster.protocol,
@@ -136,6 +135,7 @@ impl<P: Operate> Context<P> {
         if let (Some(replica), Ok(took)) = (replica, u64::try_from(took)) {
             self.round_trips.note(replica, Duration::from_micros(took));
             self.clients
+                .all()
                 .iter()
                 .for_each(|client| client.set_round_trip(self.round_trips.farthest()));
         }

@@ -15,7 +15,6 @@
 
 use crate::config::{Cluster, NodeConfig};
 use crate::node::context::{Context, Operate, Reach};
-use crate::node::observe::ActorStatus;
 use chainring_model::coordinator::View as _;
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,13 +79,12 @@ impl Contact {
         self.answered.insert(node.node.id, self.round);
         // The nodes of the chains with which this node is in contact.
         let (mut in_contact, mut silent) = (BTreeSet::new(), BTreeSet::new());
-        for (number, client) in node.clients.iter().enumerate() {
+        for (number, client) in node.clients.all().iter().enumerate() {
             let (heard, has_written) = client.take_contact();
-            let gateway = node.gateway(number);
-            let view = gateway.and_then(ActorStatus::view);
+            let view = node.gateway_view(number);
             let epoch = view.as_ref().map_or(0, |view| view.epoch());
             let members: BTreeSet<_> = view.iter().flat_map(|view| view.members()).collect();
-            let chain = gateway.map_or(1, |gateway| gateway.config.chain);
+            let chain = number as u32 + 1;
             let coordinators = view.as_ref().map_or(&[][..], |view| view.coordinators());
             let before = self.coordinators.insert(chain, coordinators.to_vec());
             // Restart the grace period when the coordinators change, since the new coordinators

@@ -97,8 +97,13 @@ fn remedy(of: Trouble) -> &'static str {
 impl<P: Operate> Context<P> {
     /// Returns the peers whose datagrams are dropped; none in a healthy cluster.
     pub fn links(&self) -> Vec<LinkStatus> {
-        let troubles = self.transport.get().map(Transport::troubles).unwrap_or_default();
-        troubles.iter().map(|troubled| self.link(troubled)).collect()
+        self.troubles().iter().map(|troubled| self.link(troubled)).collect()
+    }
+
+    fn troubles(&self) -> Vec<Troubled> {
+        let mut all = self.transport.get().map(Transport::troubles).unwrap_or_default();
+        all.retain(|it| it.peer.is_some() || !self.members.was_of_removed_chain(it.last));
+        all
     }
 
     fn link(&self, troubled: &Troubled) -> LinkStatus {
@@ -148,7 +153,7 @@ impl<P: Operate> Context<P> {
 
     /// Returns the members of known views that are missing from this node's cluster file.
     fn unknown_members(&self) -> BTreeSet<Id> {
-        let views = self.registry.actors().iter();
+        let views = self.registry.actors().into_iter();
         let views = views.filter_map(|actor| Some((actor.config.chain, actor.view()?)));
         self.with_roster(|cluster| {
             let unknown_members = views.flat_map(|(chain, view)| {
@@ -183,7 +188,7 @@ impl LinkWarnings {
     /// Logs persistent link trouble, differing settings and members missing from the cluster file,
     /// each once. A single dropped datagram is not logged.
     pub fn check<P: Operate>(&mut self, node: &Context<P>) {
-        let troubles = node.transport.get().map(Transport::troubles).unwrap_or_default();
+        let troubles = node.troubles();
         for troubled in self.news(&troubles) {
             let link = node.link(troubled);
             let (id, count, address) = (link.node, link.count, &link.address);

@@ -10,7 +10,6 @@
 use super::greeting::DISK;
 use crate::config::Settings;
 use crate::node::context::{Context, Operate};
-use crate::node::observe::ActorStatus;
 use crate::status::{ENOUGH_ROOM, nearly_full};
 use chainring_model::coordinator::View as _;
 use chainring_runtime::codec;
@@ -92,7 +91,9 @@ impl<P: Operate> Context<P> {
         let announced: BTreeSet<_> = others.chain(is_own.then_some(self.node.id)).collect();
         let mut full = Vec::new();
         if !announced.is_empty() {
-            full.extend((0..self.clients.len()).map(|index| self.members_among(&announced, index)));
+            full.extend(
+                (0..self.clients.count()).map(|index| self.members_among(&announced, index)),
+            );
         }
         let before = self.full_disks();
         *self.lock_full() = full;
@@ -108,7 +109,7 @@ impl<P: Operate> Context<P> {
     /// Returns the subset of `nodes` that are members of the chain or ring served by the gateway
     /// at `index`. Failed nodes and learners are excluded.
     fn members_among(&self, nodes: &BTreeSet<u32>, index: usize) -> BTreeSet<u32> {
-        let Some(view) = self.gateway(index).and_then(ActorStatus::view) else {
+        let Some(view) = self.gateway_view(index) else {
             return BTreeSet::new();
         };
         let members = match view.leased() {

@@ -4,7 +4,6 @@ use super::repair::{catch_up, removed, rewrites};
 use super::{requests, status};
 use crate::config::OnQuorumLoss;
 use crate::node::context::{Context, Harm, Operate};
-use crate::node::observe::ActorStatus;
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
 use crate::resp::{Executor, Lines, MembershipRequest, Unready};
@@ -73,14 +72,14 @@ impl Operate for RingProtocol {
     }
 
     fn owners(node: &Context<Self>, positions: u64) -> Vec<Id> {
-        let Some(view) = node.gateway(0).and_then(ActorStatus::view) else { return Vec::new() };
+        let Some(view) = node.gateway_view(0) else { return Vec::new() };
         let owner = |at: u64| view.old.replicas(at * (u64::MAX / positions)).first().copied();
         (0..positions).filter_map(owner).collect()
     }
 
     fn order(node: &Context<Self>, order: MembershipRequest) -> Result<(), String> {
-        let client = node.clients.first().ok_or("the node has no gateway")?; // never fails
-        let view = node.gateway(0).and_then(ActorStatus::view);
+        let client = node.clients.first();
+        let view = node.gateway_view(0);
         let view = view.ok_or("the node's gateway has not started")?;
         if view.coordinators.is_empty() {
             return Err("this ring has no coordinators, so its members are fixed".to_string());
@@ -138,9 +137,7 @@ impl Operate for RingProtocol {
     }
 
     fn prepare_stop(node: &Context<Self>) {
-        if let Some(client) = node.clients.first() {
-            client.send(node.node.replica(), Message::Stopping);
-        }
+        node.clients.first().send(node.node.replica(), Message::Stopping);
     }
 
     async fn run_background(node: Arc<Context<Self>>) {
@@ -151,9 +148,8 @@ impl Operate for RingProtocol {
 
 /// Tells the node's replica and gateway the feature level in use, once it allows groups.
 async fn tell_level(node: &Context<RingProtocol>) {
-    let gateway = node.gateway(0).map(|gateway| gateway.config.id);
-    let actors = Vec::from_iter(gateway.into_iter().chain([node.node.replica()]));
-    node.tell_level(Level::groups_keys, &actors, Message::Level).await;
+    let is_told = |role| matches!(role, Role::Replica | Role::Gateway);
+    node.tell_level(Level::groups_keys, is_told, Message::Level).await;
 }
 
 /// Explains to the operator why the ring is too small for a node to leave.

@@ -51,7 +51,7 @@ pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()
     context.inputs.sizes.get_or_init(|| Arc::clone(context.registry.sizes()));
     let unknown = UnknownSizes::new(Arc::clone(context));
     let groups = Groups { node: Arc::clone(context) };
-    tasks.spawn_boxed(gather(context.clients[0].clone(), gathered, keyless, unknown, groups));
+    tasks.spawn_boxed(gather(context.clients.first().clone(), gathered, keyless, unknown, groups));
     let ring = Executor::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
     tasks.spawn_boxed(delete_due_keys(Arc::clone(context), ring.clone()));
     ring
@@ -69,7 +69,7 @@ async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Executor) {
         while let Some(found) = node.now().and_then(|now| deadlines.ask(now)) {
             // Wake the replica, because the search for expired keys runs only after one of its
             // steps.
-            node.clients[0].send(node.node.replica(), Message::Wake);
+            node.clients.first().send(node.node.replica(), Message::Wake);
             let Ok(Ok((keys, has_more))) = timeout(POLL_INTERVAL, found).await else { break };
             let delete = async |(db, name): (u8, Key)| _ = ring.expire(db, &name).await;
             stream::iter(keys).for_each_concurrent(CONCURRENCY, delete).await;
@@ -86,10 +86,6 @@ impl Backend for Node {
         Base::ONE
     }
 
-    fn count(&self) -> usize {
-        1
-    }
-
     fn level(&self) -> Level {
         self.context.level.in_use()
     }
@@ -99,11 +95,11 @@ impl Backend for Node {
     }
 
     fn deadline(&self) -> Duration {
-        self.context.clients[0].deadline()
+        self.context.clients.first().deadline()
     }
 
     fn round_trip(&self) -> Duration {
-        self.context.clients[0].round_trip()
+        self.context.clients.first().round_trip()
     }
 
     fn unready(&self) -> Option<Unready> {
@@ -138,8 +134,8 @@ impl Backend for Node {
         self.context.registry.sizes().of(key)
     }
 
-    fn members(&self) -> usize {
-        let view = self.context.gateway(0).and_then(|gateway| gateway.view());
+    fn members(&self, _: usize) -> usize {
+        let view = self.context.gateway_view(0);
         view.map_or(0, |view| view.old_replicas(0).len() / 2 + 1)
     }
 

@@ -22,7 +22,6 @@ use crate::node::observe::ActorStatus;
 use crate::node::protocol::{ActorConfig, Role};
 use crate::node::ring::RingProtocol;
 use crate::node::ring::observe::Repairs;
-use crate::node::session::client::GatewayClient;
 use crate::resp::Lines;
 use crate::status::{
     RingCoordinatorStatus, RingCopiesStatus, RingGatewayStatus, RingLostStatus, RingNodeStatus,
@@ -98,10 +97,10 @@ pub(super) fn status(node: &Context<RingProtocol>) -> String {
             view: RingViewStatus::from(&view),
         })
     });
-    let gateway = node.registry.with_role(Role::Gateway).next().and_then(|actor| {
-        let epoch = view(actor)?.epoch;
-        let under_way = node.clients.iter().map(GatewayClient::under_way).sum();
-        let hottest = node.clients.iter().map(GatewayClient::hottest).max().unwrap_or(0);
+    let gateway = node.gateway(0).and_then(|actor| {
+        let epoch = actor.view()?.epoch;
+        let under_way = node.clients.first().under_way();
+        let hottest = node.clients.first().hottest();
         Some(RingGatewayStatus { actor: number(actor.config.id), epoch, under_way, hottest })
     });
     let coordinator = node.coordinator().and_then(|actor| {

@@ -13,6 +13,7 @@ use super::client::GatewayClient;
 use crate::node::activity::Activity;
 use crate::node::protocol::Traffic;
 use crate::resp::{Failure, Run};
+use crate::tasks::SpawnBoxed;
 use chainring_model::chain::Reads;
 use chainring_model::front::resend::{self, Step};
 use chainring_model::internal::Rules;
@@ -25,6 +26,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 /// Maximum size of a batch, unless it holds only a single `Run` (one connection's commands).
@@ -81,9 +83,21 @@ impl Queue {
     }
 }
 
+/// Starts the task that batches the runs for a gateway, and returns its queue.
+pub(crate) fn start_gathering<P: Traffic>(
+    client: GatewayClient<P>,
+    activity: &Arc<Activity>,
+    tasks: &mut JoinSet<()>,
+) -> mpsc::UnboundedSender<Run> {
+    #[expect(clippy::disallowed_methods, reason = "each run has a share of the admission")]
+    let (queue, runs) = mpsc::unbounded_channel();
+    tasks.spawn_boxed(gather(client, runs, Arc::clone(activity)));
+    queue
+}
+
 /// Combines the client commands from `runs` into batches and sends them to the gateway, until the
 /// channel closes.
-pub(crate) async fn gather<P: Traffic>(
+async fn gather<P: Traffic>(
     client: GatewayClient<P>,
     mut runs: mpsc::UnboundedReceiver<Run>,
     activity: Arc<Activity>,

@@ -1,9 +1,9 @@
 //! The stores of gateways to chains that were added to the cluster.
 //!
-//! Such a store is created at the node's first start after the chain was added, and retired at the
-//! first one after it was removed. It must never be replaced while its chain exists, since the
-//! gateway would then use old ids for new operations. So its label names the chain's newest replica
-//! at that time, by which a later start can tell that the chain is gone.
+//! A node creates such a store when it learns of the chain, and retires it when it learns of the
+//! removal, or else at its next start. The store must never be replaced while its chain exists,
+//! since the gateway would then use old ids for new operations. So its label names the chain's
+//! newest replica at that time, by which the node can tell later that the chain is gone.
 
 use super::DiskOf;
 use crate::config::Cluster;
@@ -30,8 +30,10 @@ pub(super) fn recorded_label(kind: String, path: &Path) -> String {
 }
 
 /// Sets aside the stores for chains that have been removed, and lists all that were set aside.
-pub(super) fn retire<P: Protocol>(
+/// The stores for the first `kept` chains are not looked at, so they may be open.
+pub(crate) fn retire<P: Protocol>(
     cluster: &Cluster,
+    kept: u32,
     dir: &Path,
 ) -> Result<Vec<Identity>, DiskError> {
     let failed = |what, source| DiskError::Io { what, path: dir.into(), source };
@@ -42,7 +44,7 @@ pub(super) fn retire<P: Protocol>(
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         retired.extend(identity_in(&name));
         let chain = name.strip_prefix("gateway-").and_then(|number| number.parse().ok());
-        let Some(chain) = chain.filter(|chain| *chain > cluster.first_chains()) else { continue };
+        let Some(chain) = chain.filter(|chain| *chain > kept) else { continue };
         let (_, label) = whose(&path)?;
         let replica = label.split_once(BESIDE).and_then(|(_, replica)| replica.parse().ok());
         if replica.is_some_and(|replica| cluster.has_removed_chain(chain, replica)) {

@@ -28,7 +28,7 @@ pub(super) const CHAINS: Command = Command {
         let executor = of_chains(call)?;
         Action::exclusive(|_, _| async move {
             let status = ChainsStatus {
-                gateways: executor.node().count() as u32,
+                gateways: executor.chains_in_use(),
                 reached: executor.chains_in_use(),
                 is_cluster_mode: executor.slot_ranges().is_some(),
                 can_move: executor.level().moves_keys(),

@@ -7,15 +7,15 @@ use crate::resp::item::{Item, content};
 use crate::resp::scope::Scope;
 use crate::resp::secrets::Secrets;
 use crate::resp::shared::Shared;
+use crate::resp::span::{self, shared_rows};
 use crate::resp::stats::SlowLog;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
 use crate::resp::words::{SYNTAX, few, number, pattern, printable};
 use chainring_commands::glob::Pattern;
-use chainring_commands::shard_map::ShardMap;
+use chainring_commands::internal::shared::Content;
 use chainring_commands::{Answer, Answers, Reply};
 use chainring_model::chain::Reads;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -203,10 +203,10 @@ const NOTIFY_TIME: Duration = Duration::from_secs(1);
 async fn notifications(executor: &Executor) -> Option<Reply> {
     let item = encoded(|run| run.notifications(None));
     let (item, options) = (&item, RunOptions { reads: Some(Reads::Any), ..RunOptions::default() });
-    let attempt = |map: Arc<ShardMap>| async move {
-        executor.ask_by(&map, executor.any_chain(&map), options, item).await
-    };
-    let answers = executor.by_one_map(attempt).await.ok()?;
+    let answers = span::run(executor, Scope::Cluster, None, |span| async move {
+        span.ask(executor.any_chain(&span.map), options, item).await
+    });
+    let answers = answers.await.ok()?;
     let Answer::Reply(reply) = Answers::new(&answers).next()? else { return None };
     Some(Reply::bulk(content(reply)?))
 }
@@ -224,10 +224,15 @@ fn set(call: &mut Call<'_>) -> CommandResult {
     {
         call.needs(Rights::ADMIN)?;
         let item = Item::new(0, None, |run| run.notifications(Some(flags)));
-        return match executor.node().count() {
-            1 => Ok(Action::Run(item.into())),
-            _ => super::function::change_everywhere(call, Scope::Cluster, item.bytes.to_vec()),
-        };
+        if executor.has_one_chain() {
+            return Ok(Action::Run(item.into()));
+        }
+        let executor = executor.clone();
+        return Action::exclusive(move |_, _| async move {
+            let reply =
+                shared_rows::change(&executor, Scope::Cluster, Content::Setting, &item.bytes);
+            reply.await.map_or_else(|failure| failure, |reply| Reply::encoded(&reply))
+        });
     }
     let (mut reads, mut is_set) = (call.settings.reads, false);
     let mut memory = None;

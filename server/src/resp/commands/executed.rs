@@ -4,12 +4,10 @@
 //! that stores its keys.
 
 use super::{function, randomkey, script};
-use crate::resp::backend::encoded;
 use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags};
 use crate::resp::executor::{Executor, OVER_MEMORY};
 use crate::resp::item::{CROSS_SLOT, Item, Then, chain_of, check_size};
 use crate::resp::ring;
-use crate::resp::scope::Scope;
 use crate::resp::split::{self, Kind, Split};
 use crate::resp::users::Rights;
 use crate::resp::words::{NO_NODE, check_length};
@@ -69,14 +67,7 @@ fn change_functions(call: &mut Call<'_>) -> CommandResult {
     }
     check_limits(call, executor, spec)?;
     check_size(executor, call.words.iter().map(|word| word.len()).sum())?;
-    let (scope, item) = (call.scope()?, encoded(|run| run.command(0, call.words, false, 0)));
-    // Such a chain takes the functions of the first chain that gives it keys.
-    if matches!(scope, Scope::Chain(chain) if !executor.map().active().contains(&chain)) {
-        return Err(Reply::error(
-            "ERR this node's chain has no slots: use another node, or send CHAINRING ALLCHAINS first",
-        ));
-    }
-    function::change_everywhere(call, scope, item)
+    function::change(call)
 }
 
 fn pick_key(call: &mut Call<'_>) -> CommandResult {

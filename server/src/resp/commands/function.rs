@@ -1,41 +1,39 @@
-//! Changes of what each chain stores a copy of: functions, and `notify-keyspace-events`.
+//! Changes of functions in a cluster of several chains.
 
+use crate::resp::backend::encoded;
 use crate::resp::command::{Action, Call, CommandResult};
-use crate::resp::executor::{Executor, Miss, RunOptions};
-use crate::resp::item::failed;
 use crate::resp::scope::Scope;
-use chainring_commands::{Answer, Answers, Reply};
+use crate::resp::span::shared_rows;
+use chainring_commands::Reply;
+use chainring_commands::internal::shared::Content;
 
-const IN_PART: Reply =
-    Reply::error("UNKNOWN only some chains may have taken the change: send it again");
-
-/// Sends a change to each chain of a scope. The first one answers and is last, so a change that was
-/// interrupted can be sent again, although the chains that have it refuse it.
-pub(super) fn change_everywhere(call: &Call<'_>, scope: Scope, item: Vec<u8>) -> CommandResult {
+/// Makes the change in the chains of the connection's scope.
+pub(super) fn change(call: &Call<'_>) -> CommandResult {
     let executor = call.executor()?.clone();
-    Action::exclusive(move |_, _| async move { change(&executor, scope, &item).await })
+    let scope = call.scope()?;
+    // A master without slots gets functions from other chains, and so may have the change already.
+    let lacks_slots = executor.slot_ranges().is_some_and(|ranges| {
+        scope != Scope::Cluster && ranges.iter().all(|range| scope != Scope::Chain(range.2))
+    });
+    let words = if lacks_slots { replacing(call.words) } else { call.words.to_vec() };
+    let item = encoded(|run| run.command(0, words, false, 0));
+    Action::exclusive(move |_, _| async move {
+        match shared_rows::change(&executor, scope, Content::All, &item).await {
+            Ok(reply) if lacks_slots && reply == b"-ERR Library not found\r\n" => Reply::OK,
+            Ok(reply) => Reply::encoded(&reply),
+            Err(failure) => failure,
+        }
+    })
 }
 
-async fn change(executor: &Executor, scope: Scope, item: &[u8]) -> Reply {
-    let (mut map, mut is_first, mut last) = (executor.map(), true, IN_PART);
-    let mut chains = scope.chains_with_functions(&map);
-    while let Some(chain) = chains.pop() {
-        let answers = match executor.ask_by(&map, chain, RunOptions::default(), item).await {
-            Ok(answers) => answers,
-            Err(Miss::Moved) => {
-                map = executor.map();
-                chains = scope.chains_with_functions(&map);
-                continue;
-            }
-            Err(Miss::Failed(failure)) if is_first => return failed(failure, true),
-            Err(Miss::Failed(_)) => return IN_PART,
-        };
-        let Some(Answer::Reply(reply)) = Answers::new(&answers).next() else { return IN_PART };
-        last = Reply::encoded(reply);
-        if reply.starts_with(b"-") && !reply.starts_with(b"-ERR Library ") {
-            return if is_first { last } else { IN_PART };
+/// Returns a command that replaces the libraries that it brings.
+fn replacing<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
+    let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
+    match *words {
+        [function, name, code] if is(name, "load") => vec![function, name, b"REPLACE", code],
+        [function, name, payload] if is(name, "restore") => {
+            vec![function, name, payload, b"REPLACE"]
         }
-        is_first = false;
+        _ => words.to_vec(),
     }
-    last
 }

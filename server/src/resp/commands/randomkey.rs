@@ -2,16 +2,15 @@
 
 use crate::resp::backend::encoded;
 use crate::resp::command::{Action, Call, CommandResult};
-use crate::resp::executor::{Executor, Miss, RunOptions, Stamps};
+use crate::resp::executor::{RunOptions, Stamps};
 use crate::resp::item::{UNAVAILABLE, reply};
 use crate::resp::large::Patience;
 use crate::resp::shared::Shared;
-use chainring_commands::shard_map::ShardMap;
+use crate::resp::span::{self, Miss, Span};
 use chainring_commands::{Answer, Answers, Reply};
 use chainring_model::kv::Value;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::iter::once;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
@@ -27,14 +26,12 @@ pub(super) fn of_any_chain(call: &mut Call<'_>) -> CommandResult {
     Action::exclusive(move |_, shared| async move {
         let options = RunOptions { reads, user: user.as_deref(), ..RunOptions::default() };
         let (shared, executor, item) = (&shared, &executor, &item);
-        let attempt = |map: Arc<ShardMap>| async move {
-            let mut chains = scope.chains(&map, Some(db));
+        let found = span::run(executor, scope, Some(db), |span| async move {
+            let mut chains = span.chains.clone();
             fastrand::shuffle(&mut chains);
             let (mut asked, mut without_key) = (FuturesUnordered::new(), Reply::Nil);
             loop {
-                asked.extend(
-                    chains.pop().map(|it| ask(shared, executor, (&map, it), options, item)),
-                );
+                asked.extend(chains.pop().map(|it| ask(shared, &span, it, options, item)));
                 let Ok(answers) = timeout(HEAD_START, asked.next()).await else { continue };
                 let Some(answers) = answers else { return Ok(without_key) };
                 match answers.as_ref().map(|all| (all, Answers::new(all).next())) {
@@ -44,21 +41,21 @@ pub(super) fn of_any_chain(call: &mut Call<'_>) -> CommandResult {
                     _ => without_key = UNAVAILABLE,
                 }
             }
-        };
-        executor.by_one_map(attempt).await.unwrap_or(UNAVAILABLE)
+        });
+        found.await.unwrap_or(UNAVAILABLE)
     })
 }
 
 /// Asks one chain. A user who may see few of its keys needs a long search, which is a large read.
 async fn ask(
     shared: &Shared,
-    executor: &Executor,
-    (map, chain): (&ShardMap, u32),
+    span: &Span<'_>,
+    chain: u32,
     options: RunOptions<'_>,
     item: &[u8],
 ) -> Result<Value, Miss> {
-    let answers =
-        executor.ask_by(map, chain, RunOptions { is_brief: true, ..options }, item).await?;
+    let Span { executor, map, .. } = span;
+    let answers = span.ask(chain, RunOptions { is_brief: true, ..options }, item).await?;
     if Answers::new(&answers).next() != Some(Answer::TooLarge) {
         return Ok(answers);
     }

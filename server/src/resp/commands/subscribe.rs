@@ -160,7 +160,7 @@ fn may_be_sentinel_client(call: &Call<'_>, topic: Topic, new: &[&[u8]]) -> bool 
     let has_only_events = |topic| {
         call.settings.subscriptions.names(topic).iter().all(|name| is_of_sentinels(name, topic))
     };
-    call.shared.mode.chains().is_some_and(|executor| executor.node().count() > 1)
+    call.shared.mode.chains().is_some_and(|executor| executor.events().needs_other_chains())
         && new.len() + count(call, topic) <= MAX_EVENTS
         && new.iter().all(|name| is_of_sentinels(name, topic))
         && Topic::ALL.into_iter().all(has_only_events)
@@ -194,10 +194,11 @@ fn stop(call: &mut Call<'_>, change: Change) -> CommandResult {
 /// Returns whether the command subscribes to messages from the replicated log. Sentinel event
 /// channels do not count, because Sentinel clients must not wait for a chain that is failing over.
 fn starts_messages(call: &Call<'_>, topic: Topic) -> bool {
-    let node = call.shared.mode.chains().filter(|it| !it.has_old_chain()).map(|it| it.node());
+    let executor = call.shared.mode.chains().filter(|it| !it.has_old_chain());
+    let node = executor.map(|it| it.node());
     let Some(member) = node.and_then(|node| node.member(node.own_chain())) else { return false };
     member.has_lease
-        || node.is_some_and(|node| node.count() > 1)
+        || executor.is_some_and(|it| it.events().needs_other_chains())
         || topic != Topic::Channel
         || !call.words[1..].iter().all(|name| is_of_sentinels(name, topic))
 }

@@ -129,7 +129,7 @@ fn turn_on(call: &mut Call<'_>, mut new: Options, prefixes: &[Bytes]) -> Command
         new.prefixes = joined(&old.unwrap_or(&new).prefixes, prefixes)?;
     }
     executor.node().member(executor.node().own_chain()).ok_or(NO_MEMBER)?;
-    let may_wait = old.is_none() && executor.node().count() > 1;
+    let may_wait = old.is_none() && executor.events().needs_other_chains();
     if may_wait && !executor.level().relays_messages() {
         return Err(Reply::error(
             "TRYAGAIN this needs feature level 2: upgrade and start all nodes",

@@ -13,8 +13,8 @@ pub(super) const WAIT: Command = Command {
     flags: LOCAL,
     group: "generic",
     since: "3.0.0",
-    summary: "Returns the number of members beside the head, in the shortest chain. On a ring it \
-        is a majority of a key's replicas, less one.",
+    summary: "Returns the number of members beside the head, in the shortest chain with keys. On a \
+        ring it is a majority of a key's replicas, less one.",
     differs: Some((
         "WAIT, WAITAOF",
         "answer at once, because a write is acknowledged only when it is on every member's disk",
@@ -41,6 +41,6 @@ fn replicas(call: &Call<'_>) -> Result<Reply, Reply> {
     match call.integer(last) {
         Err(_) => Err(Reply::error("ERR timeout is not an integer or out of range")),
         Ok(..0) => Err(Reply::error("ERR timeout is negative")),
-        Ok(_) => Ok(Reply::count(call.executor()?.node().members().saturating_sub(1))),
+        Ok(_) => Ok(Reply::count(call.executor()?.members().saturating_sub(1))),
     }
 }

@@ -7,10 +7,14 @@ use super::{Connection, Finished};
 use crate::resp::executor::MOVE_PAUSE;
 use crate::resp::item::{self, Then};
 use crate::resp::split::{self, Kind, Split};
+use chainring_commands::Reply;
 use chainring_commands::destination::{Destination, command_in};
 use chainring_commands::limits::KEY_BYTES;
 use std::time::Instant;
 use tokio::time::sleep;
+
+const SPANS_CHAINS_NOW: Reply =
+    Reply::error("TRYAGAIN keys have moved to another chain; nothing was changed");
 
 /// A command that a chain has answered with *moved*.
 pub(super) struct Refusal {
@@ -121,6 +125,8 @@ impl Connection {
                     }
                     return self.runs.push(chain, command);
                 }
+                // By the new map the node may ask each chain, if the client sends it again.
+                Err(refusal) if refusal == item::SEVERAL_CHAINS => SPANS_CHAINS_NOW,
                 Err(refusal) => refusal,
             };
         let split = command_in(&command.item.bytes).and_then(|(db, spec, words)| {

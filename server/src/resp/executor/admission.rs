@@ -13,11 +13,11 @@ use crate::resp::client::Client;
 use crate::resp::window::{Share, Window};
 use chainring_model::chain::Reads;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, PoisonError, RwLockReadGuard};
 use std::time::Instant;
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 /// Runs of up to this size are only counted while there are few of them, which is cheaper.
@@ -32,6 +32,8 @@ const LARGE_BYTES: usize = 64 << 10;
 
 /// The shares of one chain, or of the ring.
 pub(super) struct Admission {
+    /// The input of the batching task, which answers or drops each run by the deadline.
+    queue: mpsc::UnboundedSender<Run>,
     /// Each small run that bypasses the windows holds a clone.
     small: Arc<()>,
     /// A window for writes and for each read policy, so that reads do not wait for a chain that
@@ -60,9 +62,9 @@ pub(super) struct Submitted {
 }
 
 impl Admission {
-    pub fn new() -> Self {
+    fn new(queue: mpsc::UnboundedSender<Run>) -> Self {
         let windows = std::array::from_fn(|_| std::array::from_fn(|_| Window::new()));
-        Admission { small: Arc::new(()), windows }
+        Admission { queue, small: Arc::new(()), windows }
     }
 
     fn window(&self, request: &Request, is_lone: bool) -> &Arc<Window> {
@@ -87,16 +89,39 @@ impl Admission {
         }
         self.window(request, is_lone).try_enter(request.bytes.len()).map(Ticket::Share)
     }
+
+    fn send(&self, request: &Request, ticket: Option<Ticket>) -> Submitted {
+        let (reply_to, answers) = oneshot::channel();
+        let Request { bytes, key, scripts, reads, is_persistent, .. } = request.clone();
+        // Sending fails at shutdown, or if the chain is removed. The reply channel is then dropped.
+        _ = self.queue.send(Run { bytes, key, scripts, reads, is_persistent, reply_to });
+        Submitted { answers: Some(answers), ticket }
+    }
 }
 
 impl Executor {
+    /// Sends a chain's runs to `queue`. A removed chain keeps its entry until its number is used
+    /// again, since connections may still have runs for it.
+    pub(super) fn admit_to(&self, chain: usize, queue: mpsc::UnboundedSender<Run>) {
+        let mut all = self.0.admissions.write().unwrap_or_else(PoisonError::into_inner);
+        match all.get_mut(chain) {
+            Some(removed) => *removed = Admission::new(queue),
+            None => all.push(Admission::new(queue)),
+        }
+    }
+
+    fn admissions(&self) -> RwLockReadGuard<'_, Vec<Admission>> {
+        self.0.admissions.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Submits a request if it gets its share without waiting.
     pub(super) fn try_send(&self, request: &Request, is_lone: bool) -> Option<Submitted> {
+        let admission = &self.admissions()[request.chain];
         if request.is_persistent {
-            return Some(self.send_with(request, None));
+            return Some(admission.send(request, None));
         }
-        let ticket = self.0.admissions[request.chain].try_admit(request, is_lone)?;
-        Some(self.send_with(request, Some(ticket)))
+        let ticket = admission.try_admit(request, is_lone)?;
+        Some(admission.send(request, Some(ticket)))
     }
 
     /// Submits a request once it has its share. A client that is still there waits for as long as
@@ -110,7 +135,7 @@ impl Executor {
         if let Some(submitted) = self.try_send(request, is_lone) {
             return Ok(submitted);
         }
-        let window = self.0.admissions[request.chain].window(request, is_lone);
+        let window = Arc::clone(self.admissions()[request.chain].window(request, is_lone));
         let mut entering = pin!(window.enter(request.bytes.len(), Instant::now()));
         let share = loop {
             match timeout(self.node().deadline(), &mut entering).await {
@@ -120,15 +145,7 @@ impl Executor {
             }
         };
         let share = share.ok_or(Failure::Unavailable)?;
-        Ok(self.send_with(request, Some(Ticket::Share(share))))
-    }
-
-    fn send_with(&self, request: &Request, ticket: Option<Ticket>) -> Submitted {
-        let (reply_to, answers) = oneshot::channel();
-        let Request { chain, bytes, key, scripts, reads, is_persistent } = request.clone();
-        // Sending fails at shutdown, or if the chain is removed. The reply channel is then dropped.
-        _ = self.0.queues[chain].send(Run { bytes, key, scripts, reads, is_persistent, reply_to });
-        Submitted { answers: Some(answers), ticket }
+        Ok(self.admissions()[request.chain].send(request, Some(Ticket::Share(share))))
     }
 }
 

@@ -94,8 +94,8 @@ impl Executor {
     async fn nudge(&self) {
         loop {
             tokio::time::sleep(NUDGE).await;
-            let own = (0..self.node().count()).find(|chain| self.node().follows(*chain).is_some());
-            if let Some(own) = own {
+            let own = self.node().own_chain();
+            if self.node().follows(own).is_some() {
                 // A failed write only delays the snapshot, and the client is told if the snapshot
                 // times out.
                 let _ = self.ask(own, None, &encoded(|run| run.signal(&[]))).await;

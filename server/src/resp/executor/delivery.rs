@@ -8,7 +8,7 @@ use chainring_model::chain::Reads;
 use chainring_model::front::delivery::Barrier;
 use chainring_model::front::reader::{Audience, Phase, Reader};
 use futures_util::future::{join, join_all};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -31,9 +31,9 @@ impl Executor {
 
     /// Waits for the own chain and the chosen others. Returns whether every chain has delivered.
     async fn await_chains(&self, is_chosen: &(dyn Fn(usize) -> bool + Sync)) -> bool {
-        let others = self.feeds(Audience::Subscribers).map(|feed| async move {
+        let others = self.needed_feeds(Audience::Subscribers).map(|feed| async move {
             is_chosen(feed.chain).then(|| feed.reader.send_modify(Reader::start))?;
-            let (_, end) = self.ask_end(feed, u32::MAX).await?;
+            let (_, end) = self.ask_end(&feed, u32::MAX).await?;
             feed.until(|reader| reader.has_passed(end)).await;
             Some(())
         });
@@ -43,11 +43,15 @@ impl Executor {
 
     /// Returns whether the node has a place in each other chain's messages, and so notices a gap.
     pub(in crate::resp) fn is_relaying(&self) -> bool {
-        self.feeds(Audience::Subscribers).all(|feed| feed.reader.borrow().has_passed(0))
+        self.needed_feeds(Audience::Subscribers).all(|feed| feed.reader.borrow().has_passed(0))
     }
 
-    fn feeds(&self, audience: Audience) -> impl Iterator<Item = &Feed> {
-        self.events().feeds_in_use().filter(move |feed| feed.audience == audience)
+    fn feeds(&self, audience: Audience) -> impl Iterator<Item = Arc<Feed>> {
+        self.events().feeds().into_iter().filter(move |feed| feed.audience == audience)
+    }
+
+    fn needed_feeds(&self, audience: Audience) -> impl Iterator<Item = Arc<Feed>> {
+        self.feeds(audience).filter(|feed| feed.is_needed())
     }
 
     /// Waits until the local replica has committed every entry that was acknowledged before the
@@ -79,7 +83,7 @@ impl Executor {
     /// Returns the log position at which a new subscription starts, or `None` if the subscription
     /// cannot start yet. With several chains, their members have to be asked first.
     pub(in crate::resp) fn start_subscription(&self) -> Option<Start> {
-        let member = self.node().member(0).filter(|_| self.node().count() == 1)?;
+        let member = self.node().member(0).filter(|_| !self.events().needs_other_chains())?;
         self.events().subscribers.start(member)
     }
 
@@ -97,7 +101,7 @@ impl Executor {
     /// Waits until each other chain is read for the trackers, or has timed out.
     pub(in crate::resp) async fn await_other_chains(&self) {
         self.feeds(Audience::Caches).for_each(|feed| feed.reader.send_modify(Reader::start));
-        for feed in self.feeds(Audience::Caches) {
+        for feed in self.needed_feeds(Audience::Caches) {
             feed.until(|reader| reader.phase() != Phase::Starting).await;
         }
     }
@@ -108,7 +112,7 @@ impl Executor {
     pub(super) async fn await_invalidations(&self, chain: usize) {
         let feed = self.feeds(Audience::Caches).find(|feed| feed.chain == chain);
         let wait = async {
-            let Some(feed) = feed else {
+            let Some(feed) = &feed else {
                 return self.events().trackers.await_own_chain(self.node()).await;
             };
             let is_unused = |it: &Reader| matches!(it.phase(), Phase::Idle | Phase::Starting);
@@ -120,7 +124,7 @@ impl Executor {
             }
         };
         // The write has happened, so its reply must not wait for a failover.
-        let is_lost = feed.is_some_and(|feed| feed.reader.borrow().phase() == Phase::Lost);
+        let is_lost = feed.as_ref().is_some_and(|feed| feed.phase() == Phase::Lost);
         if is_lost || timeout(WRITE_WAIT, wait).await.is_err() {
             self.events().reset(Audience::Caches);
         }

@@ -49,10 +49,6 @@ impl Backend for Detached {
         Placement { chains: self.chains, hash_tags: true }.into()
     }
 
-    fn count(&self) -> usize {
-        self.chains as usize
-    }
-
     fn level(&self) -> Level {
         self.level
     }
@@ -77,7 +73,7 @@ impl Backend for Detached {
         0
     }
 
-    fn members(&self) -> usize {
+    fn members(&self, _: usize) -> usize {
         1
     }
 

@@ -15,6 +15,7 @@ use chainring_commands::{Answer, Answers, mover};
 use chainring_model::chain::Reads;
 use check::Check;
 use futures_util::future::{join, join_all};
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -40,9 +41,6 @@ const CATCHING_UP: Duration = Duration::from_secs(5);
 
 /// How often the mover of such a move asks for the seal, although more than a page is left.
 const SEAL_INTERVAL: Duration = Duration::from_secs(2);
-
-/// The interval between two comparisons of the chains' functions.
-const COMPARISON: Duration = Duration::from_secs(2);
 
 /// What this node has last heard from the chains.
 #[derive(Default)]
@@ -121,7 +119,7 @@ impl Executor {
 
     /// Has a chain take a step. Returns `None` if the outcome is unknown.
     pub(in crate::resp) async fn step(&self, chain: u32, step: &Step) -> Option<Report> {
-        ((chain as usize) < self.node().count() && self.level().moves_keys()).then_some(())?;
+        (chain < self.chains_in_use() && self.level().moves_keys()).then_some(())?;
         let (reads, item) = (step.is_read().then_some(Reads::Any), encoded(|run| run.step(step)));
         let options = RunOptions { reads, needs_route: true, ..RunOptions::default() };
         let answers = self.ask_as(chain as usize, options, &item).await.ok()?;
@@ -146,18 +144,35 @@ impl Executor {
         join_all((0..self.chains_in_use()).map(ask)).await
     }
 
-    async fn status(&self, chain: u32) -> Option<Status> {
+    /// Asks a chain for its status, and learns its map.
+    pub(crate) async fn status(&self, chain: u32) -> Option<Status> {
         Some(timeout(REPORT_TIME, self.step(chain, &Step::Status)).await.ok()??.status)
     }
 
-    pub(in crate::resp) fn chains_in_use(&self) -> u32 {
-        self.events().chains_in_use() as u32
+    /// Lists the chains that may have keys, numbered from 1. The source of a move counts until its
+    /// target has taken them.
+    pub(crate) fn chains_with_keys(&self) -> BTreeSet<u32> {
+        let statuses = self.0.chains.statuses.borrow();
+        let plans = statuses.iter().flatten().flatten().filter_map(|it| it.ownership.plan());
+        let map = self.map();
+        let all = map.active().iter().copied().chain(plans.map(|plan| plan.source));
+        all.map(|chain| chain + 1).collect()
+    }
+
+    /// Returns whether a chain had an unfinished import at the last poll.
+    pub(in crate::resp) fn is_importing(&self) -> bool {
+        self.0.chains.statuses.borrow().iter().flatten().flatten().any(|it| it.is_importing)
+    }
+
+    /// Sets the chains that the node's status names for their different functions.
+    pub(in crate::resp) fn set_differing(&self, chains: Vec<u32>) {
+        *lock(&self.0.chains.differing) = chains;
     }
 
     /// Waits briefly for the chains' maps. By an old one, a node would refuse commands whose keys
     /// have since come together.
     pub(crate) async fn await_maps(&self) {
-        if self.node().count() > 1 && self.level().moves_keys() {
+        if self.chains_in_use() > 1 && self.level().moves_keys() {
             let mut statuses = self.0.chains.statuses.subscribe();
             _ = timeout(REPORT_TIME, statuses.wait_for(Option::is_some)).await;
         }
@@ -165,10 +180,10 @@ impl Executor {
 
     /// Follows the chains and moves keys, until the node stops.
     pub(crate) async fn watch_chains(self) {
-        while self.node().count() == 1 && self.node().nodes().values().all(|chain| *chain == 0) {
+        while self.node().nodes().values().all(|chain| *chain == 0) {
             sleep(POLL).await;
         }
-        join(self.poll(), join(self.move_keys(), self.compare_functions())).await;
+        join(self.poll(), self.move_keys()).await;
     }
 
     async fn poll(&self) {
@@ -224,40 +239,13 @@ impl Executor {
         }
     }
 
-    /// At the head of chain 0, finds the chains that a change has not reached. A change takes the
-    /// chains one after the other, so a difference counts if it is seen twice.
-    async fn compare_functions(&self) {
-        let item = encoded(|run| {
-            run.command(0, ["FUNCTION", "DUMP"], false, 0);
-            run.notifications(None);
-        });
-        let options = RunOptions { reads: Some(Reads::Any), ..RunOptions::default() };
-        let mut before = Vec::new();
-        loop {
-            sleep(COMPARISON).await;
-            let (map, mut found) = (self.map(), Vec::new());
-            if self.node().own_chain() == 0 && self.node().is_head() && map.active().len() > 1 {
-                let ask = async |chain: &u32| {
-                    let answers = self.ask_by(&map, *chain, options, &item).await.ok()?;
-                    let is_reply = |it: &Answer| matches!(it, Answer::Reply([b'$', ..]));
-                    (Answers::new(&answers).filter(is_reply).count() == 2).then_some(answers)
-                };
-                let all = join_all(map.active().iter().map(ask)).await;
-                let differs = |it: &Option<_>| it.is_some() && all[0].is_some() && *it != all[0];
-                found.extend(
-                    map.active().iter().zip(&all).filter(|it| differs(it.1)).map(|it| *it.0),
-                );
-            }
-            before.retain(|chain| found.contains(chain));
-            *lock(&self.0.chains.differing) = std::mem::replace(&mut before, found);
-        }
-    }
-
     /// Tells the node's status what an operator should know.
     fn report(&self, all: &[Option<Status>], is_outrun: bool) {
         let (mut problems, mut warnings) = (Vec::new(), Vec::new());
         if self.events().lacks_a_chain() {
-            problems.push("it cannot reach the keys of a chain that was added: restart it".into());
+            problems.push(
+                "it has no gateway to a chain with keys: give it the current cluster file".into(),
+            );
         }
         if self.node().wants_cluster_mode() && self.slot_ranges().is_none() {
             problems.push(

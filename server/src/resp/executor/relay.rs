@@ -11,15 +11,60 @@ use chainring_commands::Message;
 use chainring_commands::tracking::Change;
 use chainring_model::front::backlog::{Page, Place};
 use chainring_model::front::reader::{Answer, Audience, Phase, Reader};
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use stateright::actor::Id;
-use tokio::time::{Instant, sleep};
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// How often a node looks whether a chain has given up its keys, and for how long it then tries to
+/// read that chain to its end.
+const RELEASE_INTERVAL: Duration = Duration::from_millis(500);
+const RELEASE_TIME: Duration = Duration::from_secs(3);
 
 impl Executor {
-    /// Reads each other chain whenever clients need it.
-    pub(super) async fn relay(self) {
-        join_all(self.events().feeds().iter().map(|feed| self.follow(feed))).await;
+    /// Reads another chain whenever clients need it, and has it wake the clients that are blocked.
+    pub(crate) async fn follow_chain(self, chain: usize) {
+        if chain != self.node().own_chain() {
+            let feeds = self.events().feeds();
+            let feeds = feeds.iter().filter(|feed| feed.chain == chain);
+            let reading = feeds.map(|feed| join(self.follow(feed), self.release_when_read(feed)));
+            join(join_all(reading), self.keep_watched(chain)).await;
+        }
+    }
+
+    /// Frees the clients from a chain that has given up its keys, once they have all its entries.
+    /// Resets them instead if those cannot be read.
+    async fn release_when_read(&self, feed: &Feed) {
+        loop {
+            sleep(RELEASE_INTERVAL).await;
+            let map = self.map();
+            if !feed.is_needed() || map.active().contains(&(feed.chain as u32)) {
+                continue;
+            }
+            let reading = async {
+                while self.read_to_end(feed).await.is_none() {
+                    sleep(PAUSE).await;
+                }
+            };
+            let is_read = timeout(RELEASE_TIME, reading).await.is_ok();
+            if self.events().maps.number() == map.number {
+                if !is_read {
+                    self.events().reset(feed.audience);
+                }
+                self.events().release(feed);
+            }
+        }
+    }
+
+    async fn read_to_end(&self, feed: &Feed) -> Option<()> {
+        let end = match feed.audience {
+            _ if feed.phase() == Phase::Idle => return Some(()),
+            Audience::Subscribers => self.ask_end(feed, FEW_TRIES).await?.1,
+            Audience::Caches => self.ask_end_of_changes(feed).await?,
+        };
+        feed.until(|reader| reader.has_passed(end) || reader.phase() == Phase::Idle).await;
+        Some(())
     }
 
     /// Asks all nodes of a chain where its stream ends, and returns the first that tells.
@@ -59,7 +104,10 @@ impl Executor {
                 if asked.elapsed() < PAUSE * FEW_TRIES {
                     tries = FEW_TRIES;
                 }
-            } else if let Some((node, end)) = self.ask_end(feed, TRIES).await {
+            } else if let Some((node, end)) = self.ask_end(feed, TRIES).await
+                // The chain may have got keys before that end. Its map then resets the clients.
+                && (feed.is_needed() || self.status(feed.chain as u32).await.is_some())
+            {
                 turn = nodes.iter().position(|it| *it == node).unwrap_or(turn);
                 (answer, stream) = (Answer::End(end), Vec::new());
             }
@@ -68,7 +116,7 @@ impl Executor {
                 failures = if request.is_some() { 0 } else { failures };
             }
             feed.reader.send_modify(|reader| {
-                if reader.on_answer(&answer, nodes.len()) {
+                if reader.on_answer(&answer, nodes.len()) && feed.is_needed() {
                     self.events().reset(feed.audience);
                 }
                 if let Answer::Page(page, _) = &answer {

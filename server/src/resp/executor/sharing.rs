@@ -48,8 +48,10 @@ impl Executor {
         self.updates().set_nodes(&self.0.calls.others(None));
         tasks.spawn_boxed(self.clone().serve(inbox));
         tasks.spawn_boxed(self.clone().update_all());
-        tasks.spawn_boxed(self.clone().relay());
-        tasks.spawn_boxed(self.clone().exchange_wake_ups());
+        tasks.spawn_boxed(self.clone().tell_wake_ups());
+        for chain in 0..self.events().chains_in_use() {
+            tasks.spawn_boxed(self.clone().follow_chain(chain));
+        }
         let this = self.clone();
         tasks.spawn_boxed(async move {
             _ = timeout(START, this.catch_up(&|| false)).await;
@@ -264,7 +266,9 @@ impl Executor {
             Change::Cursor { used, next } => {
                 let mut cursors = lock(self.cursors());
                 cursors.note_use(used);
-                if let Some((cursor, part, after)) = next.filter(|it| it.1 < self.node().count()) {
+                if let Some((cursor, part, after)) =
+                    next.filter(|it| it.1 < self.events().chains_in_use())
+                {
                     let after = after.map(|key| Key::from(&key[..]));
                     cursors.insert(cursor, Position { part, after });
                 }

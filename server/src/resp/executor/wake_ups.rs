@@ -7,7 +7,6 @@ use super::Executor;
 use crate::mutex::lock;
 use crate::resp::peers::calls::{FEW_TRIES, PAUSE, Packet, Request, Response};
 use chainring_model::kv::Value;
-use futures_util::future::{join, join_all};
 use stateright::actor::Id;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -52,22 +51,19 @@ impl Executor {
         are_watched
     }
 
-    /// Asks the other chains to watch keys, and tells their nodes of writes in this chain.
-    pub(super) async fn exchange_wake_ups(self) {
-        let others = (0..self.node().count()).filter(|chain| *chain != self.node().own_chain());
-        let tell = async {
-            loop {
-                for (node, rows) in self.events().watchers.news().await {
-                    for rows in Vec::from_iter(rows).chunks(ROWS) {
-                        self.0.calls.send(&[node], &Packet::Written(rows.into()));
-                    }
+    /// Tells the nodes of other chains of writes in this one.
+    pub(super) async fn tell_wake_ups(self) {
+        loop {
+            for (node, rows) in self.events().watchers.news().await {
+                for rows in Vec::from_iter(rows).chunks(ROWS) {
+                    self.0.calls.send(&[node], &Packet::Written(rows.into()));
                 }
             }
-        };
-        join(join_all(others.map(|chain| self.keep_watched(chain))), tell).await;
+        }
     }
 
-    async fn keep_watched(&self, chain: usize) {
+    /// Asks another chain to watch the keys that clients wait for.
+    pub(super) async fn keep_watched(&self, chain: usize) {
         let (mut turn, mut renewal) = (fastrand::usize(..1 << 16), Instant::now());
         loop {
             let (added, now) = (self.0.awaited.added.notified(), Instant::now());

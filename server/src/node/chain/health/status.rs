@@ -88,11 +88,12 @@ pub(crate) fn status(node: &Context<ChainProtocol>) -> String {
             min_copies: node.with_roster(|cluster| cluster.copies(actor.config.chain)),
         }
     });
-    let gateways = node.registry.with_role(Role::Gateway).zip(&node.clients);
+    let gateways = node.clients.all().into_iter().enumerate();
+    let gateways = gateways.filter_map(|(index, client)| Some((node.gateway(index)?, client)));
     let gateways = gateways.map(|(actor, client)| GatewayStatus {
         actor: number(actor.config.id),
         chain: actor.config.chain,
-        view: ViewStatus::from(&view(actor)),
+        view: ViewStatus::from(&view(&actor)),
         under_way: client.under_way(),
     });
     let coordinator = node.coordinator().map(|actor| {

@@ -43,7 +43,7 @@ pub(crate) async fn run(node: &Context<ChainProtocol>, heartbeats: &Heartbeats) 
             && view.chain.len() > view.enough(copies).max(1)
             && !view.coordinators.is_empty()
     };
-    let Some(client) = node.clients.get(chain as usize - 1) else { return };
+    let client = node.own_client();
     // Also skip the handover if the nodes' settings differ, since another node may have a higher
     // `min-copies`.
     if !view().is_some_and(|it| can_leave(&it))

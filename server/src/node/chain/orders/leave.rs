@@ -12,7 +12,7 @@ use chainring_model::chain::Message;
 /// When the chain's members are fixed, or too few would remain. That also withdraws an earlier
 /// request, for which the member would stay without a lease.
 pub(crate) fn order(node: &Context<ChainProtocol>, wanted: bool) -> Result<(), String> {
-    let client = node.clients.first().ok_or("the node has no gateway")?; // never fails
+    let client = node.clients.first();
     let view = node.registry.with_role(Role::Replica).next().and_then(|actor| actor.view());
     let (view, replica) = (view.ok_or("the node's replica has not started")?, node.node.replica());
     if view.coordinators.is_empty() {

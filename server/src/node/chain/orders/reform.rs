@@ -2,7 +2,6 @@
 
 use crate::node::chain::ChainProtocol;
 use crate::node::context::Context;
-use crate::node::observe::ActorStatus;
 use crate::node::protocol::Role;
 use chainring_model::chain::{Message, Report};
 use chainring_model::coordinator;
@@ -20,11 +19,8 @@ pub(crate) fn order(
     named: &[u32],
 ) -> Result<(), String> {
     let index = (node.node.chain as usize).saturating_sub(1);
-    let client = node.clients.get(index).ok_or("the node has no gateway")?; // never fails
-    let view = node
-        .gateway(index)
-        .and_then(ActorStatus::view)
-        .ok_or("the node's gateway has not started")?;
+    let client = node.own_client();
+    let view = node.gateway_view(index).ok_or("the node's gateway has not started")?;
     if view.coordinators.is_empty() {
         return Err("this chain has no coordinators, so its members are fixed".to_string());
     }
@@ -62,8 +58,7 @@ pub(crate) fn order(
 /// # Errors
 /// When the epoch is not current, or the chain cannot be re-bootstrapped from this node.
 pub(crate) fn rebootstrap(node: &Context<ChainProtocol>, epoch: u64) -> Result<(), String> {
-    let index = (node.node.chain as usize).saturating_sub(1);
-    let client = node.clients.get(index).ok_or("the node has no gateway")?; // never fails
+    let client = node.own_client();
     let actor = node.registry.with_role(Role::Replica).next().ok_or("the node has no replica")?;
     let view = actor.view().ok_or("the node's replica has not started")?;
     let replica = node.node.replica();

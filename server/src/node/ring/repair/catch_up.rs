@@ -20,7 +20,7 @@ const WIDEST: usize = 32;
 pub(crate) async fn run(node: &Context<RingProtocol>) {
     node.announce(Notice::Run, Some(fastrand::u64(..)));
     let Some(replica) = node.registry.with_role(Role::Replica).next() else { return };
-    let client = &node.clients[0];
+    let client = node.clients.first();
     let mut checked = Instant::now();
     loop {
         let status = replica.status();

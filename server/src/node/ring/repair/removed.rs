@@ -5,7 +5,6 @@
 //! node any more. None would report it, and it would keep its token ranges for ever.
 
 use crate::node::context::Context;
-use crate::node::observe::ActorStatus;
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
 use chainring_model::membership::msg::{Gossip, Tell};
@@ -21,7 +20,7 @@ pub(crate) async fn report(node: &Context<RingProtocol>) {
     let Some(detector) = node.registry.with_role(Role::Member).next() else { return };
     loop {
         sleep(INTERVAL).await;
-        let Some(view) = node.gateway(0).and_then(ActorStatus::view) else { continue };
+        let Some(view) = node.gateway_view(0) else { continue };
         for replica in &view.members() - &detector.status().gone {
             if node.with_roster(|cluster| cluster.has_forgotten_replica(replica)) {
                 // The id of the node's own detector is forgotten too, so the row has the replica's.
@@ -29,7 +28,7 @@ pub(crate) async fn report(node: &Context<RingProtocol>) {
                 let entry = Entry { status: Status::Dead, ..Entry::expected(replica) };
                 let say = GossipKind::Tell(Tell { rows: vec![Rumour { member: replica, entry }] });
                 let gossip = membership::Msg::Gossip(Gossip { say, news: Vec::new() });
-                node.clients[0].send(detector.config.id, Message::Members(gossip));
+                node.clients.first().send(detector.config.id, Message::Members(gossip));
             }
         }
     }

@@ -24,7 +24,8 @@ const CONCURRENCY: usize = 32;
 /// Rewrites the keys that the replica requests, until the node stops.
 pub(crate) async fn run_background(node: Arc<Context<RingProtocol>>) {
     let replica = node.registry.with_role(Role::Replica).next();
-    let (Some(replica), Some(client)) = (replica, node.clients.first()) else { return };
+    let Some(replica) = replica else { return };
+    let client = node.clients.first();
     let mut width = Width::new(node.members.memory.window_bytes());
     loop {
         let mut keys = replica.status().rewrites.take().into_iter().peekable();

@@ -49,7 +49,7 @@ impl Groups {
     /// Returns whether a write may have to wait for a distant gateway, and would hold up its group.
     fn has_rival(&self, key: &Key) -> bool {
         let Context { activity, round_trips, clients, .. } = &*self.node;
-        activity.rivals.may_delay(key, clients[0].gateway(), &**round_trips)
+        activity.rivals.may_delay(key, clients.first().gateway(), &**round_trips)
     }
 
     /// Takes those of `batches` that can be written in groups, and leaves the others there. Even a
@@ -61,7 +61,7 @@ impl Groups {
     ) -> Vec<KeyBatch> {
         // A group would first wait for this node's replica.
         let is_held = || self.node.activity.holds_writes.load(Relaxed);
-        let is_open = || self.node.clients[0].incarnation().is_some();
+        let is_open = || self.node.clients.first().incarnation().is_some();
         if batches.iter().all(|it| it.op.is_read()) || !self.are_in_use() || is_held() || !is_open()
         {
             return Vec::new();

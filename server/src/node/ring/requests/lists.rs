@@ -38,10 +38,10 @@ pub(super) async fn stored(
     from: Position,
     limit: usize,
 ) -> Option<Stored> {
-    let (client, gateway) = (node.clients.first()?, node.gateway(0)?);
+    let (client, gateway) = (node.clients.first(), node.gateway(0)?);
     let after = from.after.map(|key| (position(&key), key));
     let limit = limit.clamp(1, PAGE);
-    let merge = Merge { gateway, after, limit, view: None, answers: BTreeMap::new() };
+    let merge = Merge { gateway: &gateway, after, limit, view: None, answers: BTreeMap::new() };
     let ((found, end), deadlines) = client.run_query(merge).await?;
     // Read each key on which replicas disagree, to learn whether it exists. If any read fails, the
     // whole page fails.

@@ -50,7 +50,7 @@ impl Reads {
     pub fn new(node: Arc<Context<RingProtocol>>) -> Self {
         #[expect(clippy::disallowed_methods, reason = "each answer ends a read that is in flight")]
         let (queue, answers) = mpsc::unbounded_channel();
-        node.clients[0].on_reads(move |answer| _ = queue.send(answer));
+        node.clients.first().on_reads(move |answer| _ = queue.send(answer));
         Reads { node, answers, newest: 0, in_flight: Default::default(), spare: BTreeSet::new() }
     }
 
@@ -71,7 +71,7 @@ impl Reads {
 
     /// Sends a group to the gateway. Returns `false` if that cannot take it.
     fn invoke(&mut self, place: usize, batches: &[KeyBatch]) -> bool {
-        let client = &self.node.clients[0];
+        let client = self.node.clients.first();
         let Some(incarnation) = client.incarnation() else { return false };
         self.newest += 1;
         let lane = FIRST_LANE + place as u32 * LANES_OF_GROUP;

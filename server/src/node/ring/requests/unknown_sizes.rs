@@ -55,7 +55,7 @@ impl UnknownSizes {
             let bytes = self.mean.load(Relaxed).min(self.node.registry.sizes().usual_bound());
             self.free.acquire_many(bytes.min(self.bytes / LEAST_KEYS) as u32).await
         };
-        self.node.clients[0].wait(room).await?.ok()
+        self.node.clients.first().wait(room).await?.ok()
     }
 
     /// Updates the mean after a batch has fetched a value of unknown size.

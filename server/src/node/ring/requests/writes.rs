@@ -37,7 +37,7 @@ impl Writes {
 
     /// Takes request slots for `writes`, or queues for them.
     pub fn add(&mut self, mut writes: Vec<KeyBatch>) {
-        let client = &self.node.clients[0];
+        let client = self.node.clients.first();
         if let Some(slots) = client.free_slots(writes.len()) {
             let rest = writes.split_off(slots.num_permits());
             self.ready.push((std::mem::replace(&mut writes, rest), Some(slots)));
@@ -99,7 +99,7 @@ impl Writes {
             key: it.key.clone(),
             op: it.op.clone(),
         };
-        let outcomes = self.node.clients[0].invoke_group(slots, |ids| {
+        let outcomes = self.node.clients.first().invoke_group(slots, |ids| {
             Message::InvokeKeys(ids.iter().zip(group).map(invoke).collect())
         })?;
         if let Some(gateway) = self.node.gateway(0) {

@@ -13,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 impl Executor {
     /// Returns whether a member may tell of its subscribers only when it is asked through the log.
     pub(in crate::resp) fn needs_census(&self) -> bool {
-        !self.level().shares_subscribers() && self.node().count() == 1 && self.node().members() > 1
+        !self.level().shares_subscribers() && self.chains_in_use() == 1 && self.members() > 1
     }
 
     /// Counts this node's subscribers of each channel.
@@ -32,14 +32,14 @@ impl Executor {
     ) -> Result<Vec<u64>, Failure> {
         // The responses arrive through the log, so only a chain member receives them.
         self.node().follows(0).ok_or(Failure::Unavailable)?;
-        let (number, mut answers) = self.events().census.begin(self.node().members());
+        let (number, mut answers) = self.events().census.begin(self.members());
         let is_sharded = topic == Topic::Shard;
         self.signal(&Signal::Question { number, is_sharded, channels: channels.to_vec() }).await?;
         let (mut sums, mut answered) = (self.subscribers_here(topic, channels), 1);
         let end = tokio::time::Instant::now() + TIMEOUT;
         // Read the member count in each iteration, since the chain may lose a member during the
         // wait.
-        while answered < self.node().members() {
+        while answered < self.members() {
             match tokio::time::timeout(TIMEOUT / 50, answers.recv()).await {
                 Ok(Some(counts)) => {
                     sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
