@@ -4,6 +4,7 @@
 //! that the release wrote, and whose nodes were all killed under load. `upgrade/make.py` made them,
 //! and describes what is in them.
 
+use crate::any_node::ask;
 use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
 use chainring_runtime::store::FORMAT;
 use chainring_runtime::transport::WIRE_VERSION;
@@ -282,7 +283,16 @@ fn two_chains_of_release_0_1_10_open_whole_in_the_middle_of_a_move() {
     finishes_its_move(|file| replace_with(file, &named_archive("moves-7-1a0af7b7")));
 }
 
-fn finishes_its_move(unpack: fn(&Path)) {
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn two_chains_of_feature_level_4_keep_and_change_their_functions() {
+    let cluster = finishes_its_move(|file| replace_with(file, &named_archive("moves-7-level-4")));
+    cluster.move_keys(2, "--prefix settled:");
+    assert_eq!(ask(&cluster, 0, "FCALL seven 1 settled:1; FUNCTION FLUSH"), "7; OK");
+    assert_eq!(ask(&cluster, 0, "FCALL seven 1 settled:1"), "-ERR Function not found");
+}
+
+fn finishes_its_move(unpack: fn(&Path)) -> Cluster {
     let cluster = Cluster::set_up(Setup {
         options: &["--nodes", "2", "--chains", "2"],
         before_start: Some(unpack),
@@ -298,6 +308,7 @@ fn finishes_its_move(unpack: fn(&Path)) {
     assert!(content(&cluster, 1, &keys) == expected);
     cluster.move_keys(1, "--all");
     assert!(content(&cluster, 0, &keys) == expected);
+    cluster
 }
 
 #[test]

@@ -22,7 +22,8 @@ lists commands that read them, each with the words of its reply. From format 5 o
 of `STRINGS` in the same way, and `moment` is what `chainring backup` wrote of the same keys.
 
 From format 7 on, the archive `moves` has two chains of one node, with the keys of `settled()`. Some
-have moved, and the nodes were killed while the others were moving.
+have moved, and the nodes were killed while the others were moving. From feature level 4 on, chain 2
+also has a copy of a function from chain 1.
 """
 
 import json
@@ -340,9 +341,10 @@ def make_moves(program: str, label: str) -> None:
         try:
             cluster.start(1, 2)
             files = [cluster.file.with_name(f"node-{node}") / "level" for node in cluster.nodes]
-            until("the level is in use", lambda: all(has_level(file, 3) for file in files))
+            until("the level is in use", lambda: all(has_level(file, 4) for file in files))
             for key, value in settled().items():
                 connect(cluster.ports[0]).set(key, value)
+            connect(cluster.ports[0]).execute_command("FUNCTION", "LOAD", LIBRARY)
             move = [program, "chains", "move", *config, "--to", "2", "--prefix"]
             subprocess.run([*move, "settled:1", "--force"], check=True)
             with subprocess.Popen([*move, "settled:", "--watch", "600"]) as moving:
