@@ -3,6 +3,7 @@
 use crate::context::{Context, Writer};
 use crate::error::{Error, Result};
 use crate::fact::Fact;
+use crate::move_state::Role;
 use crate::reply::Reply;
 use crate::spec::Spec;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -34,7 +35,7 @@ pub(crate) fn invoke(
         if context.ownership.is_some() && spec.key_range().0 == 0 {
             context.require_whole(spec, words)?;
             if spec.changes_functions() {
-                context.require_whole_functions()?;
+                require_whole_functions(context)?;
             }
         }
         // A script that is tried as a read ends as one if its writes find nothing to change.
@@ -49,6 +50,18 @@ pub(crate) fn invoke(
         Err(Error::Reply(text)) => Ok(Reply::Error(text)),
         other => other,
     }
+}
+
+/// Ends a change of functions while a move may have brought only some of their rows. A chain gets
+/// those with its first keys.
+fn require_whole_functions(context: &mut Context) -> Result<()> {
+    let gets_first_keys = context.ownership.as_deref().is_some_and(|it| {
+        matches!(it.role, Role::Receiving(_)) && !it.map.active().contains(&it.chain)
+    });
+    if gets_first_keys && context.load_progress()?.position.row.is_some() {
+        return Err(Error::Moved);
+    }
+    Ok(())
 }
 
 /// Runs a command with the flag `write`, and tells an import of it.

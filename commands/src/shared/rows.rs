@@ -7,7 +7,6 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::functions::{Library, library_of};
 use crate::layout::{FUNCTION, LIBRARY, NOTIFICATIONS, PATCHES_ROW};
-use crate::move_state::Role;
 use crate::reply::Reply;
 use crate::rows::{Bytes, Table};
 use std::collections::{BTreeMap, BTreeSet};
@@ -146,18 +145,4 @@ fn rows(context: &mut Context, tag: u8) -> Result<Rows> {
 
 fn write(context: &mut Context, key: &[u8], value: Option<&[u8]>) -> Result<()> {
     context.buffer.write(Table::Parts, key, value.map(Bytes::from))
-}
-
-impl Context<'_> {
-    /// Ends a change of functions while a move may have brought only some of their rows. A chain
-    /// gets those with its first keys.
-    pub fn require_whole_functions(&mut self) -> Result<()> {
-        let gets_first_keys = self.ownership.as_deref().is_some_and(|it| {
-            matches!(it.role, Role::Receiving(_)) && !it.map.active().contains(&it.chain)
-        });
-        if gets_first_keys && self.load_progress()?.position.row.is_some() {
-            return Err(Error::Moved);
-        }
-        Ok(())
-    }
 }
