@@ -34,7 +34,8 @@ const STOPPING: Duration = Duration::from_secs(40);
 const REFUSED: i32 = 78;
 
 /// What a removed node says: it has heard of that, or the command has changed its own file.
-const FORGOTTEN: [&str; 2] = ["has forgotten this node", "the cluster file has no node"];
+const FORGOTTEN: [&str; 3] =
+    ["has forgotten this node", "chain has been removed", "the cluster file has no node"];
 
 /// What a node says when it leaves QUIC for the earlier transport.
 const FALLS_BACK: &str = "this peer answers, but not over QUIC";
