@@ -117,6 +117,8 @@ fn unmet_expectations_are_found() {
         "settles: a host has no node",
     ];
     assert_finds("done", steps, "[ $1 = leave ] && sleep 1", &findings);
+    let finding = "settles: a node is a member for too long: on b, for 2.0s";
+    assert_finds("out", "1s expect mostly-out b for 2s", "", &[finding]);
 }
 
 #[test]

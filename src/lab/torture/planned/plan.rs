@@ -119,6 +119,8 @@ pub struct Values {
 pub enum Expectation {
     /// The first chain has the nodes of these hosts as its members.
     Members(Vec<Host>),
+    /// The node of this host is no member of the first chain, for two thirds of the time or more.
+    MostlyOut(Host),
     /// The first chain keeps its view.
     SameView,
     /// The node of this host serves at least once.
@@ -296,6 +298,7 @@ fn action(words: &[&str]) -> Result<Action, String> {
         ["expect", ref what @ .., "for", time] => {
             let expectation = match *what {
                 ["members", which] => Expectation::Members(hosts(which)?),
+                ["mostly-out", host] => Expectation::MostlyOut(host.parse()?),
                 ["serves", host] => Expectation::Serves(host.parse()?),
                 ["same-view"] => Expectation::SameView,
                 _ => return Err(unknown(words)),

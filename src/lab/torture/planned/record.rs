@@ -222,6 +222,17 @@ impl Record {
         Some(during.map(|(_, view)| view).collect())
     }
 
+    /// Returns for how much of a time a chain's views have had a node as a member.
+    pub fn time_as_member(&self, chain: u32, node: u32, span: Span) -> Duration {
+        let views = self.views.get(&chain).map_or(&[][..], Vec::as_slice);
+        let ends = views.iter().skip(1).map(|(seen, _)| *seen).chain([Duration::MAX]);
+        let with_node =
+            views.iter().zip(ends).filter(|((_, view), _)| view.members.contains(&node));
+        with_node
+            .map(|((seen, _), end)| end.min(span.ended).saturating_sub(span.began.max(*seen)))
+            .sum()
+    }
+
     /// Lists the nodes that are in the cluster now.
     pub fn listed(&self) -> impl Iterator<Item = (u32, &Node)> {
         self.nodes.iter().filter(|(_, it)| !it.listed.has_ended()).map(|(id, node)| (*id, node))

@@ -22,6 +22,12 @@ fn check(record: &Record, expectation: &Expectation, span: Span) -> Result<(), S
             let other = views(record, span)?.into_iter().find(|view| view.members != expected);
             other.map(|it| format!("the members are not those of the plan: {:?}", it.members))
         }
+        Expectation::MostlyOut(host) => {
+            views(record, span)?;
+            let time = record.time_as_member(1, node_on(record, *host, span)?, span);
+            let is_long = time * 3 > span.ended - span.began;
+            is_long.then(|| format!("a node is a member for too long: on {host}, for {time:.1?}"))
+        }
         Expectation::SameView => {
             views(record, span)?.get(1).map(|it| format!("the view changes: to {}", it.epoch))
         }
