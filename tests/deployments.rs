@@ -271,10 +271,16 @@ fn the_units_commands_set_up_a_cluster_and_run_it() {
         (UnixDatagram::bind(socket).unwrap(), start(&hosts, name, node))
     });
     let hear = |manager: &UnixDatagram| {
-        let mut said = [0; 64];
+        let mut said = String::new();
         manager.set_nonblocking(true).unwrap();
-        eventually("the node tells its manager", || manager.recv(&mut said).is_ok());
-        String::from_utf8_lossy(&said).trim_end_matches(['\0', '\n']).to_string()
+        eventually("the node tells its manager", || {
+            let mut bytes = [0; 64];
+            let Ok(length) = manager.recv(&mut bytes) else { return false };
+            said = String::from_utf8_lossy(&bytes[..length]).trim_end().to_string();
+            // A node that is slow asks for more time first.
+            !said.starts_with("EXTEND_TIMEOUT_USEC=")
+        });
+        said
     };
     started.iter().for_each(|(manager, _)| assert_eq!(hear(manager), "READY=1"));
     let login = "CHAINRING_USER=operator CHAINRING_PASSWORD=secret";

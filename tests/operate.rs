@@ -496,7 +496,9 @@ fn tells(cluster: &Cluster, at: &str, manager: &UnixDatagram) {
         let length = manager.recv(&mut bytes).unwrap();
         String::from_utf8_lossy(&bytes[..length]).trim().to_string()
     };
-    assert_eq!(told(), "READY=1");
+    // A node that is slow asks for more time first.
+    let first = std::iter::repeat_with(told).find(|it| !it.starts_with("EXTEND_TIMEOUT_USEC="));
+    assert_eq!(first.unwrap(), "READY=1");
     assert!(std::net::TcpStream::connect(cluster.resp[0]).is_ok(), "it serves");
     node.signal(Signal::TERM);
     assert_eq!(told(), "STOPPING=1");
