@@ -120,4 +120,7 @@ features! {
     /// Whether the other chains copy their functions and `notify-keyspace-events` from the first.
     /// Otherwise each chain executes a change of them.
     copies_shared_rows: FOUR,
+    /// Whether nodes agree on zones, `cluster-mode` and the restore that may write. Otherwise each
+    /// uses the zones and the mode that it has started with.
+    has_metadata: FOUR,
 }

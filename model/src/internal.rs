@@ -15,6 +15,12 @@ pub use crate::shaping::chain::ChainShaper;
 pub use crate::shaping::ring::{RingShaper, promised_by_quorum};
 pub use crate::shaping::shaper::{Received, Shaper};
 pub use crate::shaping::turns::{Rivals, Turns};
+pub use crate::trust::Trust;
+
+/// What all nodes of a cluster agree on, apart from views and data.
+pub mod metadata {
+    pub use crate::metadata::*;
+}
 
 use crate::chain::{self, Replica};
 use crate::mechanism::{Mechanism, Mechanisms, Without};

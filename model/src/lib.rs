@@ -32,6 +32,7 @@ pub mod leave;
 pub mod machine;
 pub mod mechanism;
 pub mod membership;
+mod metadata;
 pub mod nested;
 pub mod prune;
 pub mod release;
@@ -45,6 +46,7 @@ pub mod shaping;
 pub mod shipped;
 #[doc(hidden)]
 pub mod sources;
+mod trust;
 mod wire;
 pub mod witness;
 
