@@ -12,10 +12,12 @@
 //!
 //! # Files
 //!
-//! A node's own cluster file decides its zone, unless `chainring move` has set one since. The
-//! metadata records what each file says of `cluster-mode`. That setting changes when an edit gives
-//! most voters' files the same value, or when all files have it. So a file that is old changes
-//! nothing, and with three voters neither does a single one that was copied in part.
+//! A node's own cluster file decides its zone, unless `chainring move` has set one since. If it has
+//! none, the zone stays, or any other file may give it one.
+//!
+//! The metadata records what each file says of `cluster-mode`. That setting changes when an edit
+//! gives most voters' files the same value, or when all files have it. So a file that is old
+//! changes nothing, and with three voters neither does a single one that was copied in part.
 //!
 //! # Voters
 //!
@@ -141,6 +143,13 @@ impl Voters {
     }
 }
 
+impl Zone {
+    fn replaces(&self, old: &Zone) -> bool {
+        let is_renamed = self.name.is_some() && self.name != old.name;
+        self.moves > old.moves || self.moves == old.moves && is_renamed
+    }
+}
+
 impl Metadata {
     /// Returns the first version of these voters.
     pub fn founded(voters: Voters) -> Self {
@@ -164,7 +173,8 @@ impl Metadata {
         all.extend(observed.removed.iter().copied().map(Request::Remove));
         for (node, zone) in &observed.nodes {
             // Of two files that are equally new, the node's own counts.
-            if *node == own || self.zones.get(node).is_none_or(|it| it.moves < zone.moves) {
+            let is_open = |old: &Zone| old.name.is_none() || old.moves < zone.moves;
+            if *node == own || self.zones.get(node).is_none_or(is_open) {
                 all.push(Request::Zone(*node, zone.clone()));
             }
         }
@@ -183,9 +193,7 @@ impl Metadata {
             {
                 false
             }
-            Request::Zone(node, zone) => {
-                self.zones.get(node).is_none_or(|old| old != zone && old.moves <= zone.moves)
-            }
+            Request::Zone(node, zone) => self.zones.get(node).is_none_or(|old| zone.replaces(old)),
             Request::File(node, is_on) => self.files.get(node) != Some(is_on),
             Request::Remove(_) => true,
             Request::BeginRestore { after, .. } => *after == self.restore.begun,

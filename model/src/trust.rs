@@ -29,16 +29,27 @@ impl Trust {
         Trust { view, setbacks: 0, confirmed: 0 }
     }
 
-    /// Takes the view that the node's gateway has now. A node that has missed [`RECOVERY_GAP`]
-    /// ordinary views cannot tell them from a recovery.
+    /// Takes the view that the node's gateway has now.
     pub fn see(&mut self, view: &View) {
         if view.epoch == self.view.epoch {
             return;
         }
-        if view.epoch >= self.view.epoch + RECOVERY_GAP || self.view.abandons(view) {
+        if self.view.abandons(view) || self.may_have_missed_setback(view) {
             self.setbacks += 1;
         }
         self.view.clone_from(view);
+    }
+
+    /// Returns whether the epochs that lead to this view leave room for a recovery or a
+    /// re-bootstrap.
+    fn may_have_missed_setback(&self, view: &View) -> bool {
+        let epochs = view.epoch.saturating_sub(self.view.epoch);
+        // A recovery may skip from an older view than this node's.
+        let is_recovery = epochs >= RECOVERY_GAP / 2;
+        // A chain shrinks to one member, is re-bootstrapped, and gains one member in each view. All
+        // views after a re-bootstrap have a cap on `min-copies`.
+        let fewest = view.chain.len() + usize::from(self.view.chain.len() > 1);
+        is_recovery || view.allowed.is_some() && epochs >= fewest.max(2) as u64
     }
 
     /// Returns the number to pass to [`confirm`](Self::confirm), before the chains are asked.
@@ -70,21 +81,26 @@ impl Trust {
 mod tests {
     use super::*;
 
-    fn view(epoch: u64, member: usize, allowed: Option<u32>) -> View {
-        View { allowed, ..View::new(epoch, vec![member.into()]) }
+    fn view(epoch: u64, members: &[usize], allowed: Option<u32>) -> View {
+        View { allowed, ..View::new(epoch, members.iter().map(|id| (*id).into()).collect()) }
     }
 
     #[test]
     fn only_a_recovery_and_a_rebootstrap_end_the_trust() {
-        for (next, is_trusted) in [
-            (view(6, 2, None), true),
-            (view(6, 1, Some(1)), true),
-            (view(1, 2, None), true),
-            (view(4 + RECOVERY_GAP, 1, None), true),
-            (view(5 + RECOVERY_GAP, 1, None), false),
-            (view(6, 2, Some(0)), false),
+        for (members, next, is_trusted) in [
+            (&[1][..], view(6, &[2], None), true),
+            (&[1], view(6, &[1], Some(1)), true),
+            (&[1], view(1, &[2], None), true),
+            (&[1], view(4 + RECOVERY_GAP / 2, &[1], None), true),
+            (&[1], view(5 + RECOVERY_GAP / 2, &[1], None), false),
+            (&[1], view(6, &[2], Some(0)), false),
+            (&[1], view(7, &[2, 1], Some(2)), false),
+            (&[1], view(7, &[1, 2, 3], Some(3)), true),
+            (&[1, 2], view(7, &[2], Some(0)), false),
+            (&[1, 2], view(7, &[2, 3], Some(2)), true),
+            (&[1, 2], view(8, &[2, 3], Some(2)), false),
         ] {
-            let mut trust = Trust::new(view(5, 1, None));
+            let mut trust = Trust::new(view(5, members, None));
             trust.see(&next);
             assert_eq!(trust.ticket(), is_trusted.then_some(0), "{next:?}");
             trust.accept_loss();
@@ -95,9 +111,9 @@ mod tests {
 
     #[test]
     fn answers_to_questions_from_before_a_recovery_confirm_nothing() {
-        let mut trust = Trust::new(view(1, 1, None));
+        let mut trust = Trust::new(view(1, &[1], None));
         let before = trust.setbacks();
-        trust.see(&view(1 + RECOVERY_GAP, 1, None));
+        trust.see(&view(1 + RECOVERY_GAP, &[1], None));
         trust.confirm(before, 3, &[Some(3), Some(2)]);
         assert_eq!(trust.ticket(), None);
         trust.confirm(trust.setbacks(), 3, &[Some(3), Some(2)]);

@@ -76,6 +76,8 @@ fn a_zone_comes_from_the_nodes_own_file_or_from_a_later_move() {
         (0, zone("a", 1), false),
         (0, zone("b", 1), true),
         (0, zone("b", 0), false),
+        (0, Zone { name: None, moves: 1 }, false),
+        (0, Zone { name: None, moves: 2 }, true),
         (1, zone("b", 1), false),
         (1, zone("b", 2), true),
     ] {
@@ -84,6 +86,9 @@ fn a_zone_comes_from_the_nodes_own_file_or_from_a_later_move() {
         let expected = is_taken.then(|| Request::Zone(node.into(), listed));
         assert_eq!(metadata.next_requests(0.into(), &observed), Vec::from_iter(expected));
     }
+    let unnamed = after(&first, &[Request::Zone(1.into(), Zone { name: None, moves: 1 })]);
+    let named = Request::Zone(1.into(), zone("a", 1));
+    assert!(unnamed.next_requests(0.into(), &observed()).contains(&named));
     for (node, moves, expected) in [(1, 0, "a"), (1, 1, "a"), (1, 2, "b"), (9, 0, "b")] {
         let listed = zone("b", moves);
         assert_eq!(metadata.zone_of(Id::from(node), &listed).name.as_deref(), Some(expected));

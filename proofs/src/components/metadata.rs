@@ -49,8 +49,8 @@ pub(super) fn systems() -> Vec<System> {
     );
     let restores = System::new(
         "metadata-restores",
-        "3 voters; 2 restores at different nodes; 1 exchange is held back, and 1 node is cut off; \
-         no node answers late to a restore",
+        "3 voters; 2 restores at different nodes; 1 exchange is held back, and 1 node is cut off or \
+         restarts",
         Agreement::<Restores>::lacking,
         &[
             ("a voter forgets its vote", Rule::VoteSaved, ONE_VALUE),

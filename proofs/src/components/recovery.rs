@@ -15,14 +15,16 @@ const ONE_OWNER: &str = "a recovered chain acknowledges no write of a key that h
 pub(super) fn system() -> System {
     System::new(
         "recovery",
-        "2 chains and 1 move; chain 1 is recovered or re-bootstrapped once; chain 2 fails and \
-         returns at any time; 1 node, which writes, asks the chains and restarts",
+        "2 chains and 1 move; chain 1 is recovered or re-bootstrapped once, and gains a member; \
+         chain 2 fails and returns at any time; 1 node, which writes, asks the chains, misses \
+         views and restarts",
         Recovery,
         &[
             ("a reply from a recovered chain is not checked", Rule::ChecksReply, ONE_OWNER),
             ("a silent chain counts as having no keys", Rule::AwaitsAll, ONE_OWNER),
             ("a recovered chain is used with its old map", Rule::AwaitsAdoption, ONE_OWNER),
             ("maps from before a recovery confirm it", Rule::AsksAfterwards, ONE_OWNER),
+            ("a node that misses a re-bootstrap trusts", Rule::MissedViews, ONE_OWNER),
             ("a restart forgets a recovery", Rule::Saved, ONE_OWNER),
         ],
     )
@@ -34,6 +36,7 @@ enum Rule {
     AwaitsAll,
     AwaitsAdoption,
     AsksAfterwards,
+    MissedViews,
     Saved,
 }
 
@@ -67,6 +70,7 @@ enum Action {
     Move,
     Recover,
     Rebootstrap,
+    Grow,
     ToggleSecond,
     Adopt,
     Install,
@@ -139,6 +143,7 @@ impl Model for Recovery {
             (Move, !world.is_forced() && !world.is_second_down),
             (Recover, !world.is_forced()),
             (Rebootstrap, !world.is_forced()),
+            (Grow, world.is_forced() && world.view.chain.len() == 1),
             (Adopt, !world.is_second_down),
             (Ask, is_reached),
             (Send, world.write.is_none()),
@@ -155,6 +160,12 @@ impl Model for Recovery {
             Action::Recover => world.force(View { epoch: 1 + RECOVERY_GAP, ..first_view() }),
             Action::Rebootstrap => {
                 world.force(View { allowed: Some(0), ..View::new(2, vec![2.into()]) });
+            }
+            Action::Grow => {
+                world.view.epoch += 1;
+                world.view.chain.push(3.into());
+                let is_capped = self.0 != Some(Rule::MissedViews);
+                world.view.allowed = world.view.allowed.and(is_capped.then_some(2));
             }
             Action::ToggleSecond => world.is_second_down ^= true,
             Action::Adopt => world.maps[0] = world.maps[1],

@@ -18,6 +18,8 @@ struct Run {
     phase: Phase,
     /// The version in which the last restore had begun when this one started.
     after: u64,
+    /// Whether that restore had not ended.
+    replaces: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, Hash, PartialEq)]
@@ -55,7 +57,8 @@ impl Restores {
             Phase::Submitted => Some(Phase::Refused),
             Phase::Begun(version) => {
                 let is_known = cluster.living().all(|it| it.1.metadata().restore.begun >= version);
-                (is_known || cluster.lacks == Some(Rule::AwaitsNodes)).then_some(Phase::Writing)
+                let waits = self.0[run].replaces && cluster.lacks != Some(Rule::AwaitsNodes);
+                (is_known || !waits).then_some(Phase::Writing)
             }
             Phase::Writing => (run == 0).then_some(Phase::Ended),
             Phase::Refused | Phase::Ended => None,
@@ -87,12 +90,13 @@ impl Scenario for Restores {
 
     fn take(&mut self, run: usize, cluster: &mut Cluster) {
         let Some(phase) = self.next_phase(run, cluster) else { return };
-        let begun = restore_at(cluster, run).begun;
+        let Restore { begun, running } = restore_at(cluster, run);
         let id = run as u64;
         let own = &mut self.0[run];
         own.phase = phase;
         if phase == Phase::Started {
             own.after = begun;
+            own.replaces = running.is_some();
         }
         let after = if cluster.lacks == Some(Rule::NamesPredecessor) { begun } else { own.after };
         cluster.nodes[run + 1].observed.commands = match phase {

@@ -108,7 +108,9 @@ impl Scenario for Zones {
 
     fn is_wanted(&self, cluster: &Cluster) -> bool {
         let has_moved = (0..NODES).any(|node| listed(cluster, node).moves > 0);
-        let wanted = if has_moved { &moved() } else { listed(cluster, MOVED) };
+        let own = listed(cluster, MOVED);
+        let unmoved = if own.name.is_some() { own } else { listed(cluster, 1) };
+        let wanted = if has_moved { &moved() } else { unmoved };
         cluster.living().all(|(id, node)| match cluster.lacks {
             Some(Rule::ZonesAgreed) => listed(cluster, id) == wanted,
             _ => node.metadata().zone_of(Id::from(MOVED), listed(cluster, id)) == wanted,
