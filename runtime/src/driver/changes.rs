@@ -1,4 +1,4 @@
-//! Starts and stops single actors of a running event loop.
+//! Starts, stops and restarts single actors of a running event loop.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,7 +15,11 @@ pub(super) type Pending<A> = Arc<Mutex<VecDeque<Change<A>>>>;
 pub(super) enum Change<A: Actor> {
     Start { index: usize, id: Id, actor: A, storage: A::Storage },
     Stop { index: usize, done: Box<dyn FnOnce() + Send> },
+    Restart { index: usize, actor: A, storage_of: StorageOf<A>, done: Box<dyn FnOnce() + Send> },
 }
+
+/// Returns the storage that an actor with this state has saved last.
+type StorageOf<A> = fn(&<A as Actor>::State) -> Option<<A as Actor>::Storage>;
 
 /// Changes the actors of a running loop. An actor's index is also that of its disk.
 pub struct ActorList<A: Actor> {
@@ -44,13 +48,27 @@ impl<A: Actor + 'static> ActorList<A> {
     /// actor whose [`stop`](Self::stop) is done.
     pub fn start(&self, index: usize, id: Id, actor: A, storage: A::Storage) {
         lock(&self.pending).push_back(Change::Start { index, id, actor, storage });
-        self.inbox.note_change(index, false);
+        self.inbox.note_change(index, Some(false));
     }
 
     /// Stops an actor whose steps are never detached, and calls `done` once its saves are durable.
     pub fn stop(&self, index: usize, done: impl FnOnce() + Send + 'static) {
         lock(&self.pending).push_back(Change::Stop { index, done: Box::new(done) });
-        self.inbox.note_change(index, true);
+        self.inbox.note_change(index, Some(true));
+    }
+
+    /// Replaces an actor whose steps are never detached, as if its process had restarted with
+    /// other settings, and then calls `done`. An actor that has stopped stays so.
+    pub fn restart(
+        &self,
+        index: usize,
+        actor: A,
+        storage_of: StorageOf<A>,
+        done: impl FnOnce() + Send + 'static,
+    ) {
+        let done = Box::new(done);
+        lock(&self.pending).push_back(Change::Restart { index, actor, storage_of, done });
+        self.inbox.note_change(index, None);
     }
 
     /// Asks all actors to stop, which ends the loop.
@@ -76,6 +94,15 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
                 Change::Stop { index, done } => {
                     self.slots[index].stop();
                     self.submit_and_sync()?;
+                    done();
+                }
+                Change::Restart { index, actor, storage_of, done } => {
+                    self.submit_and_sync()?;
+                    let slot = &self.slots[index];
+                    if let Some(storage) = slot.state.as_deref().and_then(storage_of) {
+                        self.slots.place(ActorSlot::new(index, slot.id, actor));
+                        self.start(vec![(index, Some(storage))])?;
+                    }
                     done();
                 }
             }

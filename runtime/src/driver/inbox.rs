@@ -110,12 +110,13 @@ impl<Msg> Shared<Msg> {
         wake_loop(queue);
     }
 
-    /// Counts a change that starts or stops the actor with this index, and wakes the loop.
-    pub fn note_change(&self, index: usize, is_stopped: bool) {
+    /// Counts a change of the actor with this index, which may start or stop it, and wakes the
+    /// loop.
+    pub fn note_change(&self, index: usize, is_stopped: Option<bool>) {
         let mut queue = self.lock();
         let actors = queue.stopped.len().max(index + 1);
         queue.stopped.resize(actors, true);
-        queue.stopped[index] = is_stopped;
+        queue.stopped[index] = is_stopped.unwrap_or(queue.stopped[index]);
         queue.changes += 1;
         queue.woken = true;
         wake_loop(queue);
