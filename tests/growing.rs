@@ -2,6 +2,7 @@
 
 mod cluster_mode;
 mod gateways;
+mod losses;
 mod spanning;
 
 use crate::any_node::{ask, subscriber, with_long_deadline};

@@ -43,6 +43,7 @@ mod lossy;
 mod lost_member;
 mod manual;
 mod members;
+mod metadata;
 mod min_copies;
 mod monitoring;
 mod moves;

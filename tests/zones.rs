@@ -53,11 +53,7 @@ fn a_ring_that_serves_gets_zones() {
     for node in 0..6 {
         cluster.operate(&format!("move {} --zone z{}", node + 1, node % 3)).unwrap();
     }
-    eventually("status names a zone", || cluster.words().contains("without zone z0"));
-    for node in 0..3 {
-        cluster.restart(node);
-        eventually("it is back", || cluster.report()["verdict"]["state"] != "down");
-    }
+    eventually("status has the zones", || cluster.words().contains("z2 has nodes 3, 6"));
     lose_each_zone(&mut cluster);
 }
 

@@ -248,6 +248,8 @@ struct File {
     loops: Option<Spanned<u32>>,
     #[serde(default, rename = "min-copies", skip_serializing_if = "Option::is_none")]
     min_copies: Option<Spanned<u32>>,
+    #[serde(default, rename = "default-min-copies", skip_serializing_if = "Option::is_none")]
+    default_copies: Option<Spanned<Vec<u32>>>,
     #[serde(default, rename = "retain-bytes", skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "units::optional_bytes")]
     retain_bytes: Option<Spanned<u32>>,
@@ -375,6 +377,8 @@ impl Cluster {
             socket_buffer: tuning.socket_buffer().map(|it| Spanned::new(unspanned.clone(), it)),
             loops: (self.loops != 1).then(|| Spanned::new(unspanned.clone(), self.loops)),
             min_copies: self.min_copies.map(|copies| Spanned::new(unspanned.clone(), copies)),
+            default_copies: (!tuning.default_copies.is_empty())
+                .then(|| Spanned::new(unspanned.clone(), tuning.default_copies.clone())),
             timeouts: timeouts.map(|timeouts| Spanned::new(unspanned.clone(), timeouts)),
             retain_bytes: self.retain_bytes.map(|bytes| Spanned::new(unspanned.clone(), bytes)),
             answer_as_redis: tuning.answer_as_redis,
@@ -448,7 +452,8 @@ impl Cluster {
     ///
     /// The value may differ between nodes: each coordinator votes by its own, and a head applies
     /// its own to writes. So a rolling restart can change it, and
-    /// [`wire_number`](Self::wire_number) does not cover it.
+    /// [`wire_number`](Self::wire_number) does not cover it. A file with `default-min-copies` needs
+    /// [`Tuning::copies`] instead.
     pub fn copies(&self, chain: u32) -> usize {
         self.min_copies.map_or(self.usual_copies(chain), |copies| copies as usize)
     }

@@ -53,6 +53,7 @@ mod links;
 mod listeners;
 mod loops;
 mod members;
+mod metadata;
 mod observe;
 mod orders;
 mod past;
@@ -77,6 +78,7 @@ mod topics;
 pub mod trace;
 mod watchdog;
 mod witness;
+mod zones;
 
 use crate::config::{self, Cluster, KeysError, NodeConfig, Tuning};
 use crate::status::me;
@@ -261,7 +263,9 @@ impl Node {
             let (cluster, tuning, node) = (cluster.clone(), tuning.clone(), node.clone());
             let (base, jobs) = (base.to_path_buf(), host.jobs.clone());
             let start = async move {
-                let members = Membership::open(&cluster, &tuning, &node, &base).await;
+                let saved = members::load_metadata(&node.directory(&base));
+                let saved = saved.map_err(StoresError::Disk)?;
+                let members = Membership::open(&cluster, &tuning, &node, &base, &saved).await;
                 let members = members.map_err(NodeError::Door)?;
                 Ok(match cluster.protocol {
                     config::Protocol::Chain => {

@@ -102,7 +102,9 @@ fn add(args: &AddArgs) -> Result<(), String> {
     let (chain, me, file) = (cluster.chains().count() as u32, me(), quoted(file));
     say!("Chain {chain} is in {file}. It has no keys yet.\n{}", spread(told));
     plan::copies(cluster).iter().for_each(|note| say!("note: {note}"));
-    let needs = if is_local { "" } else { ", each with a copy of this file and of cluster.key" };
+    let copies =
+        ", each with a copy of this file and of cluster.key. They wait until all nodes run";
+    let needs = if is_local { "" } else { copies };
     say!("1. Start its nodes{needs}:");
     for node in cluster.nodes_of(chain) {
         let start = format!("{me} node --config {file} --id {}", node.id);
@@ -110,7 +112,7 @@ fn add(args: &AddArgs) -> Result<(), String> {
             say!("   {start}");
         } else {
             let host = grown.tuning().addresses(node).udp.host().to_string();
-            say!("   {me} init --config {file} --id {} --write && {start}   # on {host}", node.id);
+            say!("   {start} --init   # on {host}");
         }
     }
     say!("2. Move keys: {me} chains move --to {chain} --prefix PREFIX --check --config {file}");

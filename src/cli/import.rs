@@ -13,6 +13,7 @@
 mod backup;
 mod check;
 mod compare;
+mod fence;
 mod fit;
 mod follow;
 mod handover;

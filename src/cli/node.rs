@@ -47,6 +47,10 @@ pub struct StoresArgs {
 pub struct NodeArgs {
     #[command(flatten)]
     node: WhichNode,
+    /// First do what `init --if-new` does, for the first start of a node that `chains add` has
+    /// added.
+    #[arg(long)]
+    init: bool,
     /// Record every step of the node's actors in this file, for `chainring replay`.
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
@@ -82,10 +86,13 @@ fn base(config: &Path) -> PathBuf {
 
 /// Makes a node's stores.
 pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
-    let StoresArgs { node: which, write, if_new } = args;
+    create_stores(&args.node, args.write, args.if_new)
+}
+
+fn create_stores(which: &WhichNode, write: bool, if_new: bool) -> Result<ExitCode, String> {
     let config = &which.cluster.file();
     // The stores of several nodes of one file may be made at the same time.
-    let _lock = if *write { Some(lock(config)?) } else { None };
+    let _lock = if write { Some(lock(config)?) } else { None };
     let Identified { file: identified, node } = which.identify(config)?;
     let cluster = identified.cluster();
     let (node, base) = (&node, base(config));
@@ -97,10 +104,10 @@ pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
     let has_stores = stores::is_initialised(cluster, node, &base);
     if node.store.is_some() && !has_stores {
         return Err(lost(config, &config.display().to_string(), node, &base));
-    } else if *if_new && has_stores {
+    } else if if_new && has_stores {
         say!("node {} has its stores in {}", node.id, dir.display());
         return Ok(ExitCode::SUCCESS);
-    } else if *if_new {
+    } else if if_new {
         let known = Known::ask(config, &file::load(config)?).members;
         if known.store_of(node).is_some() || known.has_forgotten(node) {
             return Err(lost(config, "the cluster", node, &base));
@@ -110,14 +117,14 @@ pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
     }
     make_key(cluster, node, &base)?;
     // An earlier `init --write` may have been interrupted before it wrote the file.
-    let is_unrecorded = *write && has_stores && node.store.is_none();
+    let is_unrecorded = write && has_stores && node.store.is_none();
     let unused = directories::unused_list(cluster, &dir).filter(|_| is_unrecorded);
     let identity = match unused.as_ref().and_then(|list| list.store_of(node)) {
         Some(identity) => identity.to_string(),
         None => directories::create_stores(&identified, node, &base, "init")?,
     };
     say!("node {} has its stores in {}", node.id, dir.display());
-    if *write {
+    if write {
         let recorded = file::load(config)?.with_store(node.id, &identity)?;
         file::save(config, &recorded).map_err(|why| {
             format!("{why}. Add this to the node's [[node]] table yourself: store = \"{identity}\"")
@@ -181,6 +188,14 @@ pub fn run_with(
     if args.with_parent {
         parent::end_with_parent()
             .map_err(|error| format!("cannot arrange to exit with the parent process: {error}"))?;
+    }
+    if args.init {
+        if file::load(&args.node.cluster.file())?.cluster().nodes.len() == 1 {
+            return Err("--init needs other nodes, which would notice a lost disk: run `init \
+                        --write` once, and start this node without --init"
+                .into());
+        }
+        create_stores(&args.node, false, true)?;
     }
     let config = &args.node.cluster.file();
     let found = args.node.identify(config)?;

@@ -10,7 +10,7 @@
 //! the copies of an unfinished rebalancing.
 
 use crate::cli::common::Where;
-use crate::cli::common::chains::OLD_PLACEMENT;
+use crate::cli::common::chains::{self, OLD_PLACEMENT, Refusal, command};
 use crate::cli::coordinators::group::{AGAIN, Group, is_running, odd};
 use crate::cli::me;
 use crate::cli::status::{self, Report, RingReport};
@@ -28,6 +28,10 @@ pub struct RecoverArgs {
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
+    /// After a recovery, let the chain serve although another chain does not answer. If that one
+    /// returns with keys that had moved to it, the writes of those keys in the meantime are lost.
+    #[arg(long)]
+    accept_loss: bool,
     #[command(flatten)]
     cluster: Where,
 }
@@ -38,6 +42,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// Recovers each chain, or the ring, that has no majority of its coordinators.
 pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     let cluster = args.cluster.read()?;
+    if args.accept_loss {
+        return accept_loss(&cluster, args.yes);
+    }
     let chains = cluster.chains().filter(|chain| cluster.has_coordinators(*chain));
     let (mut groups, mut silent) = (Vec::new(), Vec::new());
     for chain in chains {
@@ -97,9 +104,10 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
             say!("warning: {advice}.");
         }
         say!(
-            "{} serves again. Run `{me} replace` for each lost node, and then `{me} coordinators \
-             --count {before}`.",
+            "{} {}. Run `{me} replace` for each lost node, and then `{me} coordinators --count \
+             {before}`.",
             cluster.name_of(chain),
+            if silent.is_empty() { "serves again" } else { "waits for the other chains" },
             me = me()
         );
     }
@@ -107,6 +115,35 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
         Some(why) => Err(format!("not all chains are recovered, because {why}")),
         None => Ok(ExitCode::SUCCESS),
     }
+}
+
+/// Tells the running nodes not to wait for silent chains before they use a recovered one.
+fn accept_loss(cluster: &Cluster, is_sure: bool) -> Result<ExitCode, String> {
+    let awaited = BTreeSet::from_iter(chains::healths(cluster).flat_map(|it| it.awaited_chains));
+    if awaited.is_empty() {
+        return Err(format!(
+            "no node waits for a chain, so nothing was changed. To recover a chain, run `{} \
+             recover` first",
+            me()
+        ));
+    }
+    for chain in awaited {
+        say!(
+            "Keys that have moved to chain {chain} may be served with older values, and writes to"
+        );
+        say!("them are LOST if chain {chain} returns.");
+    }
+    if !is_sure && !is_confirmed() {
+        return Err("nothing was changed".to_string());
+    }
+    for node in &cluster.nodes {
+        match chains::ask::<()>(cluster, node, &command("ACCEPTLOSS")) {
+            Ok(()) | Err(Refusal::Silent(_) | Refusal::Old) => {}
+            Err(refusal) => return Err(format!("node {}: {}", node.id, refusal.why())),
+        }
+    }
+    say!("The running nodes use all chains that answer. Repeat this for nodes that are added.");
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Returns whether an interrupted run may have imposed the coordinators: the epoch has jumped, they

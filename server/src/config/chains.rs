@@ -101,6 +101,7 @@ impl ClusterFile {
         let GivenOut { node, actor } = cluster.highest();
         self.edit(|document| {
             document.set_highest_ids(node, actor);
+            document.forget_default_copies(chain);
             document.remove_nodes(&ids)
         })
     }
@@ -132,6 +133,20 @@ mod tests {
         assert!(Cluster::remove_chain(&text, 1).unwrap_err().contains("was created with"));
         let last = Cluster::parse(&Cluster::remove_chain(&text, 2).unwrap()).unwrap();
         assert_eq!((after.changes(&last).unwrap().forgotten.len(), last.nodes), (3, before.nodes));
+    }
+
+    #[test]
+    fn chains_keep_their_different_defaults_of_copies_until_they_are_removed() {
+        let file = ClusterFile::parse(grown(ONE, [7002, 7003, 7004])).unwrap();
+        let file = file.without_node(4).unwrap();
+        assert!(file.text().contains("default-min-copies = [1, 2]"), "{}", file.text());
+        let file = file.without_node(3).unwrap();
+        assert_eq!([1, 2].map(|chain| file.copies(chain)), [1, 2]);
+        let rendered = file.cluster().to_text_with(file.tuning());
+        assert_eq!(ClusterFile::parse(rendered).unwrap().copies(2), 2);
+        assert_eq!(file.without_chain(2).unwrap().tuning().default_copies, [1]);
+        let refused = Cluster::parse(&file.text().replace("[1, 2]", "[1, 0]")).unwrap_err();
+        assert!(refused.to_string().contains("lists 1 or 2 for each chain"), "{refused}");
     }
 
     #[test]

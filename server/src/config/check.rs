@@ -79,6 +79,14 @@ pub(super) fn file(file: &File, length: usize, names: &Names) -> Result<(), Mist
     if let Some(copies) = &file.min_copies {
         min_copies(*copies.get_ref(), file).map_err(|what| (copies.span(), what))?;
     }
+    if let Some(defaults) = &file.default_copies
+        && (file.protocol == Protocol::Ring
+            || defaults.get_ref().iter().any(|it| !matches!(it, 1 | 2)))
+    {
+        let what = "default-min-copies lists 1 or 2 for each chain: restore what `forget` or \
+                    `replace` has written, and set min-copies for another number";
+        return Err((defaults.span(), what.to_string()));
+    }
     let mut users = BTreeSet::new();
     for user in &file.user {
         let (span, user) = (user.span(), user.get_ref());

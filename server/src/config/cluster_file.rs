@@ -57,6 +57,16 @@ impl ClusterFile {
         &self.tuning
     }
 
+    /// Returns a chain's `min-copies`.
+    pub fn copies(&self, chain: u32) -> usize {
+        self.tuning.copies(&self.cluster, chain)
+    }
+
+    /// Returns whether the file has a key that releases before 0.1.11 refuse.
+    pub fn has_default_copies(&self) -> bool {
+        !self.tuning.default_copies.is_empty()
+    }
+
     /// Sets or removes `cluster-mode`.
     ///
     /// # Errors

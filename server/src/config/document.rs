@@ -9,6 +9,8 @@ use std::ops::{Deref, DerefMut, Range};
 use toml::de::{DeTable, DeValue};
 use toml_edit::{Array, ArrayOfTables, DocumentMut, Item, RawString, Table, Value};
 
+const DEFAULT_COPIES: &str = "default-min-copies";
+
 /// The text of a cluster file, with its comments and layout.
 #[derive(Debug)]
 pub struct Document {
@@ -54,6 +56,20 @@ impl Document {
     pub(crate) fn remove_nodes(&mut self, ids: &[u32]) -> Result<(), String> {
         self.tables("node")?.retain(|table| !ids.iter().any(|id| is_of_node(table, *id)));
         Ok(())
+    }
+
+    /// Sets `default-min-copies`.
+    pub(crate) fn set_default_copies(&mut self, copies: impl IntoIterator<Item = usize>) {
+        let copies = Array::from_iter(copies.into_iter().map(|copies| copies as i64));
+        self.insert(DEFAULT_COPIES, toml_edit::value(copies));
+    }
+
+    /// Removes a chain and all later ones from `default-min-copies`.
+    pub(crate) fn forget_default_copies(&mut self, chain: u32) {
+        if let Some(copies) = self.get_mut(DEFAULT_COPIES).and_then(Item::as_array_mut) {
+            let mut chains = 1..;
+            copies.retain(|_| chains.next() < Some(chain));
+        }
     }
 
     /// Records the highest ids that were given out, so that those of forgotten nodes stay unused.

@@ -181,11 +181,11 @@ impl Cluster {
         Ok(Changes { added: owned(added), forgotten: owned(forgotten) })
     }
 
-    /// The `min-copies` that the file must state once it has forgotten a node, if any.
+    /// Returns the cluster without a node.
     ///
     /// # Errors
     /// When the node cannot be forgotten.
-    fn copies_without(&self, node: &NodeConfig) -> Result<Option<usize>, String> {
+    fn without(&self, node: &NodeConfig) -> Result<Cluster, String> {
         let (id, name) = (node.id, self.name_of(node.chain));
         if !node.joins && !self.has_coordinators(node.chain) {
             return Err(format!("{name} has no coordinators, so its members are fixed"));
@@ -196,17 +196,7 @@ impl Cluster {
         if needs_it || rest.nodes_of(node.chain).next().is_none() {
             return Err(format!("node {id} cannot be forgotten until another has joined {name}"));
         }
-        let copies = self.copies(node.chain);
-        if self.protocol == Protocol::Ring || rest.copies(node.chain) == copies {
-            return Ok(None);
-        }
-        if self.chains().any(|chain| self.copies(chain) != copies) {
-            return Err(format!(
-                "without node {id}, the default of min-copies would drop for {name}: set \
-                 min-copies in the cluster file first"
-            ));
-        }
-        Ok(Some(copies))
+        Ok(rest)
     }
 
     /// Appends a node's table to the text of a cluster file.
@@ -248,19 +238,27 @@ impl ClusterFile {
     }
 
     /// Forgets a node, whose ids are never given out again. If the default of `min-copies` would
-    /// drop without it, the file gets that setting.
+    /// drop without it, the file gets that setting. Where chains differ in it, the file gets
+    /// `default-min-copies`, which earlier releases cannot read.
     ///
     /// # Errors
     /// When there is no such node, or its chain needs it.
     pub fn without_node(&self, id: u32) -> Result<Self, String> {
         let cluster = self.cluster();
-        let copies = cluster.copies_without(cluster.node(id).map_err(said)?)?;
+        let forgotten = cluster.node(id).map_err(said)?;
+        let copies = self.copies(forgotten.chain);
+        let rest = cluster.without(forgotten)?;
+        let would_drop = cluster.protocol == Protocol::Chain
+            && self.tuning().copies(&rest, forgotten.chain) != copies;
+        let all = || cluster.chains().map(|chain| self.copies(chain));
         let GivenOut { node, actor } = cluster.highest();
         self.edit(|document| {
             document.remove_nodes(&[id])?;
             document.set_highest_ids(node, actor);
-            if let Some(copies) = copies {
+            if would_drop && all().all(|other| other == copies) {
                 document.insert("min-copies", toml_edit::value(copies as i64));
+            } else if would_drop {
+                document.set_default_copies(all());
             }
             Ok(())
         })

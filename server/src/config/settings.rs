@@ -5,7 +5,7 @@
 //! Files may differ for a while, as in a rolling restart. Settings for which that is unsafe are
 //! also part of [`Cluster::wire_number`].
 
-use super::{Cluster, Protocol};
+use super::{Cluster, Protocol, Tuning};
 use chainring_commands::internal::cold;
 use chainring_commands::shard_map::Hashing;
 use std::collections::BTreeMap;
@@ -25,8 +25,12 @@ const NAMED_CHAINS: usize = 4;
 impl Cluster {
     /// Returns the settings that all nodes must agree on.
     pub fn settings(&self) -> Settings {
+        self.common_settings(&Tuning::default())
+    }
+
+    fn common_settings(&self, tuning: &Tuning) -> Settings {
         let mut settings = match self.protocol {
-            Protocol::Chain => self.settings_of_chains(),
+            Protocol::Chain => self.settings_of_chains(tuning),
             Protocol::Ring => self.ring.settings(),
         };
         settings.insert("cluster".to_string(), self.cluster.to_string());
@@ -39,8 +43,8 @@ impl Cluster {
     }
 
     /// Like [`settings`](Self::settings), for a node that places keys in this way.
-    pub(crate) fn settings_with(&self, hashing: Hashing) -> Settings {
-        let mut settings = self.settings();
+    pub(crate) fn settings_with(&self, tuning: &Tuning, hashing: Hashing) -> Settings {
+        let mut settings = self.common_settings(tuning);
         if self.first_chains() > 1 {
             settings.insert("hash-tags".to_string(), (hashing == Hashing::Tag).to_string());
         }
@@ -52,8 +56,8 @@ impl Cluster {
 
     /// Returns the settings for a greeting, whose size is bounded. With many chains, each setting
     /// of theirs has one fingerprint for all.
-    pub(crate) fn announced_settings(&self, hashing: Hashing) -> Settings {
-        let mut settings = self.settings_with(hashing);
+    pub(crate) fn announced_settings(&self, tuning: &Tuning, hashing: Hashing) -> Settings {
+        let mut settings = self.settings_with(tuning, hashing);
         let count = self.chains().count();
         for name in [FIRST_NODES, MIN_COPIES].into_iter().filter(|_| count > NAMED_CHAINS) {
             let values = self.chains().map(|chain| settings.remove(&of_chain(self, name, chain)));
@@ -65,7 +69,12 @@ impl Cluster {
         settings
     }
 
-    fn settings_of_chains(&self) -> Settings {
+    /// Returns the chain whose `min-copies` has this name in a cluster of several chains.
+    pub(crate) fn chain_of_copies(&self, setting: &str) -> Option<u32> {
+        self.chains().find(|chain| setting == of_chain(self, MIN_COPIES, *chain))
+    }
+
+    fn settings_of_chains(&self, tuning: &Tuning) -> Settings {
         let views = self.timeouts.views();
         let times = [
             ("lease", views.lease),
@@ -75,9 +84,9 @@ impl Cluster {
         ];
         let times =
             times.map(|(name, time)| (name.to_string(), format!("{} ms", time.as_millis())));
-        let copies = self
-            .chains()
-            .map(|chain| (of_chain(self, MIN_COPIES, chain), self.copies(chain).to_string()));
+        let copies = self.chains().map(|chain| {
+            (of_chain(self, MIN_COPIES, chain), tuning.copies(self, chain).to_string())
+        });
         cold::map(times.into_iter().chain(copies))
     }
 }

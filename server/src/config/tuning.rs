@@ -54,7 +54,9 @@ pub struct Tuning {
     busy: Option<u32>,
     hash_tags: Option<bool>,
     pub(super) hash_slots: Option<bool>,
-    pub(super) cluster_mode: Option<bool>,
+    pub(crate) cluster_mode: Option<bool>,
+    /// The default `min-copies` with which the first so many chains began.
+    pub(crate) default_copies: Vec<u32>,
     pub(crate) answer_as_redis: Option<bool>,
     /// In bytes.
     socket_buffer: Option<u32>,
@@ -92,6 +94,11 @@ impl Tuning {
             hash_tags: file.hash_tags.clone().map(Spanned::into_inner),
             hash_slots: file.hash_slots.clone().map(Spanned::into_inner),
             cluster_mode: file.cluster_mode.clone().map(Spanned::into_inner),
+            default_copies: file
+                .default_copies
+                .clone()
+                .map(Spanned::into_inner)
+                .unwrap_or_default(),
             socket_buffer: file.socket_buffer.clone().map(Spanned::into_inner),
             addresses: cold::map(tables.map(|table| (table.id, table.addresses.clone()))),
             answer_as_redis: file.answer_as_redis,
@@ -169,6 +176,17 @@ impl Tuning {
         self.cluster_mode == Some(true)
     }
 
+    /// Returns a chain's `min-copies`, also if the file has `default-min-copies`.
+    pub fn copies(&self, cluster: &Cluster, chain: u32) -> usize {
+        cluster.min_copies.map_or(self.usual_copies(cluster, chain), |copies| copies as usize)
+    }
+
+    /// Returns a chain's default `min-copies`.
+    pub(crate) fn usual_copies(&self, cluster: &Cluster, chain: u32) -> usize {
+        let recorded = self.default_copies.get((chain as usize).wrapping_sub(1));
+        recorded.map_or(cluster.usual_copies(chain), |copies| *copies as usize)
+    }
+
     /// Returns how the file says that keys are spread over the first chains, if it does.
     #[doc(hidden)]
     pub fn hashing(&self) -> Option<Hashing> {
@@ -220,7 +238,7 @@ impl Tuning {
     }
 
     /// Lists the settings that a node reads only at its start, and whether a `file` changes each.
-    pub(crate) fn changes(&self, file: &Tuning) -> [(&'static str, bool); 7] {
+    pub(crate) fn changes(&self, file: &Tuning) -> [(&'static str, bool); 6] {
         // A key that the file omits is no change: an embedding program may have set it.
         let differs = |own, new: Option<u32>| new.is_some() && own != new;
         [
@@ -229,7 +247,6 @@ impl Tuning {
             ("`busy`", self.busy() != file.busy()),
             ("`http`", file.http.is_some() && self.http != file.http),
             ("`answer-as-redis`", self.answer_as_redis != file.answer_as_redis),
-            ("`cluster-mode`", self.cluster_mode != file.cluster_mode),
             ("[limits]", self.limits.unwrap_or_default() != file.limits.unwrap_or_default()),
         ]
     }

@@ -2,11 +2,10 @@
 //!
 //! A name that differs from another only in case is refused.
 //!
-//! A ring uses zones if every node has one, and there are at least as many zones as replicas. Its
-//! coordinators read the zones when they start. Until they restart, they take a new node to be in
-//! the zone with the fewest live nodes. Two coordinators that disagree on a node's zone may propose
-//! different rings. When a failed zone returns, those of its nodes that come back later than the
-//! first are removed, join again, and fetch their share anew.
+//! A ring uses zones if every node has one, and there are at least as many zones as replicas. A
+//! coordinator that does not know a new node's zone yet takes it to be the one with the fewest live
+//! nodes. When a failed zone returns, those of its nodes that come back later than the first are
+//! removed, join again, and fetch their share anew.
 
 use super::{Cluster, Tuning};
 use chainring_commands::internal::cold;

@@ -50,6 +50,7 @@ impl ClusterFile {
         if !together.is_empty() {
             let mut document = Document::parse(&text)?;
             document.remove_nodes(&Vec::from_iter(together.iter().map(|node| node.id)))?;
+            together.iter().for_each(|node| document.forget_default_copies(node.chain));
             text = document.to_string();
         }
         let mut file = self.with_text(text).map_err(said)?;

@@ -9,7 +9,7 @@ mod orders;
 mod requests;
 mod traffic;
 
-use crate::config::{Cluster, NodeConfig};
+use crate::config::{Cluster, NodeConfig, Tuning};
 use crate::node::protocol::followers;
 use crate::node::protocol::{ActorConfig, ClientEvent, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
@@ -20,7 +20,7 @@ use chainring_model::chain::{
     Actor, ActorState, Gateway, Key, Message, Nested, Reads, Replica, Row, Timer, View, gateway,
     replica,
 };
-use chainring_model::coordinator::{self, Coordinator, Zones};
+use chainring_model::coordinator::{self, Coordinator};
 use chainring_model::encoding::print_decoded;
 use chainring_model::internal::shaped;
 use chainring_model::kv::{self, Op, OpId};
@@ -53,11 +53,16 @@ impl Protocol for ChainProtocol {
     /// a key listing.
     type Page = std::convert::Infallible;
 
-    fn actor(of: &ActorConfig, (cluster, _): (&Cluster, &Zones), node: &NodeConfig) -> Self::Actor {
+    fn actor(
+        of: &ActorConfig,
+        (cluster, tuning): (&Cluster, &Tuning),
+        node: &NodeConfig,
+    ) -> Self::Actor {
         let mut timeouts = cluster.timeouts.of_chain();
         timeouts.deadline = Some(of.deadline);
         let chain = of.chain;
-        let actors = ChainActors::new(timeouts, cluster.copies(chain), cluster.retains(), has());
+        let actors =
+            ChainActors::new(timeouts, tuning.copies(cluster, chain), cluster.retains(), has());
         match of.role {
             // `Role::Member` never occurs: a chain's cluster file is rejected if it configures the
             // ring's failure detector.
@@ -74,7 +79,8 @@ impl Protocol for ChainProtocol {
                 )
             }
             Role::Coordinator => {
-                let (followers, usual) = (followers(cluster, chain), cluster.usual_copies(chain));
+                let followers = followers(cluster, chain);
+                let usual = tuning.usual_copies(cluster, chain);
                 let coordinator = actors.coordinator(followers, Some(node.replica()), usual);
                 Actor::Coordinator(coordinator.reconfigurable())
             }

@@ -78,6 +78,10 @@ pub(crate) struct Findings {
     pub of_chains: Mutex<[Vec<String>; 2]>,
     /// Why the node's gateways do not match the cluster's chains.
     pub of_gateways: Mutex<Option<String>>,
+    /// Why `cluster-mode` is not as the node's file says.
+    pub of_cluster_mode: Mutex<Option<String>>,
+    /// The chains whose maps the node waits for before it uses a recovered chain, numbered from 1.
+    pub awaited_chains: Mutex<BTreeSet<u32>>,
     /// The chains that may have keys by the node's newest map, numbered from 1.
     pub chains_with_keys: Mutex<BTreeSet<u32>>,
     /// The progress of a move of keys out of this node's chain.

@@ -23,8 +23,8 @@ const SETTLES: Duration = Duration::from_millis(50);
 /// that restrict those rights may be still to come.
 const SETTLES_IN_PLACE: Duration = Duration::from_secs(5);
 
-/// Polls the cluster file, and applies changes to its users, its list of nodes and their addresses.
-/// Any other change is rejected and reported.
+/// Polls the cluster file, and applies changes to its users, its list of nodes, their addresses
+/// and `cluster-mode`. Any other change is rejected and reported.
 pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients: Follower) {
     let mut timer = interval(INTERVAL);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -112,5 +112,6 @@ fn apply(
     clients.follow(newer);
     let followed = members.follow(newer);
     members.note_users(newer.cluster());
+    members.note_cluster_mode(newer.tuning());
     followed.map_err(|why| format!("cluster file change ignored, except for users: {why}"))
 }

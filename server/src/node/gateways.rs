@@ -120,13 +120,8 @@ impl<P: Operate> Gateways<P> {
         let Context { members, registry, clients, .. } = &*self.node;
         let chain = clients.count() as u32 + 1;
         let deadline = clients.first().deadline();
-        let all = actors_with::<P>(
-            cluster,
-            &members.tuning,
-            &members.own,
-            deadline,
-            Some(members.memory),
-        );
+        let tuning = members.actors_tuning(cluster);
+        let all = actors_with::<P>(cluster, &tuning, &members.own, deadline, Some(members.memory));
         let mut gateways = all.into_iter().enumerate().filter(|it| it.1.0.role == Role::Gateway);
         let (index, (config, actor)) = gateways.nth(chain as usize - 1).ok_or("it has no actor")?;
         let client_id = config.client.ok_or("its gateway has no client")?;
@@ -150,7 +145,7 @@ impl<P: Operate> Gateways<P> {
             GatewayClient::new(client_id, gateway.clone(), Arc::clone(courier), sizes, deadline);
         let listener = client.clone();
         add_routes(routes, gateway, client_id, move |src, _, msg| listener.deliver(src, msg));
-        registry.push_gateway(config, members.file_for_trace(cluster));
+        registry.push_gateway(config, cluster.without_secrets().to_text_with(&tuning));
         actors.start(index, config.id, actor, storage);
         client.opened().await;
         clients.push(client.clone());

@@ -34,6 +34,7 @@ impl<P: Operate> Context<P> {
             moving: lock(&self.findings.moving).clone(),
             taken_out: lock(&self.findings.taken_out).clone(),
             chains_with_keys: lock(&self.findings.chains_with_keys).clone(),
+            awaited_chains: lock(&self.findings.awaited_chains).clone(),
             ..NodeHealth::default()
         };
         self.access.report(&mut health);
@@ -50,6 +51,16 @@ impl<P: Operate> Context<P> {
         health.problems.extend(problems);
         health.warnings.extend(warnings);
         health.warnings.extend(lock(&self.findings.of_gateways).clone());
+        health.warnings.extend(lock(&self.findings.of_cluster_mode).clone());
+        health.problems.extend(health.awaited_chains.iter().map(|chain| {
+            format!(
+                "it does not use a chain that was forced to continue from older data, because keys \
+                 may have moved to chain {chain}: start that chain, or run `chainring recover \
+                 --accept-loss` if it is lost"
+            )
+        }));
+        let restoring = "a restore is writing through it: keep clients away until that has ended";
+        health.warnings.extend(self.members.metadata.is_restoring().then(|| restoring.into()));
         self.report_zones(&mut health);
         P::health(self, &mut health);
         health

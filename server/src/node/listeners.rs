@@ -2,9 +2,10 @@
 
 use super::activity::Activity;
 use super::http::{PeerMessages, peer_listener};
+use super::metadata;
 use super::peers::Stopping;
 use super::shaper::Heartbeats;
-use super::topics::{CALLS, CLOCKS, EXTENSIONS, FIGURES, Listener, STOPPING};
+use super::topics::{CALLS, CLOCKS, EXTENSIONS, FIGURES, Listener, METADATA, STOPPING};
 use chainring_model::extension::{Extension, LIST, Packet};
 use chainring_model::kv::Value;
 use chainring_model::witness;
@@ -27,6 +28,7 @@ pub(super) struct Receivers {
     pub peers: PeerMessages,
     pub stopping: Stopping,
     pub calls: mpsc::Receiver<(Id, Value)>,
+    pub metadata: metadata::Heard,
 }
 
 /// Returns the listener of each topic, and the receivers of those that it has created.
@@ -34,19 +36,21 @@ pub(super) fn listeners(
     activity: &Arc<Activity>,
     heartbeats: &Heartbeats,
     of_clocks: Listener,
-) -> ([(u8, Listener); 5], Receivers) {
+) -> ([(u8, Listener); 6], Receivers) {
     let (of_extensions, audit) = extension_listener(Arc::clone(activity));
     let (of_peers, peers) = peer_listener();
     let (of_stops, stopping) = Stopping::listener(heartbeats.clone());
     let (of_calls, calls) = call_listener();
+    let (of_metadata, metadata) = metadata::listener();
     let topics = [
         (EXTENSIONS, of_extensions),
         (CLOCKS, of_clocks),
         (FIGURES, of_peers),
         (STOPPING, of_stops),
         (CALLS, of_calls),
+        (METADATA, of_metadata),
     ];
-    (topics, Receivers { audit, peers, stopping, calls })
+    (topics, Receivers { audit, peers, stopping, calls, metadata })
 }
 
 /// Creates a listener that queues requests and responses, and the queue's receiver.

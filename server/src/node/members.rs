@@ -6,14 +6,18 @@
 
 mod gossip;
 mod resolver;
+mod saved_metadata;
+mod settings;
 mod standing;
 
 pub(crate) use gossip::DIGEST;
+pub(crate) use saved_metadata::{MetadataStore, load as load_metadata, save as save_metadata};
 
 use crate::address::Address;
 use crate::config::{Addresses, Changes, Cluster, ClusterFile, NodeConfig, Tuning, UNRESOLVED};
 use crate::members::{Members, UNCONFIRMED};
 use crate::node::observe::Roster;
+use crate::resp::SharedMetadata;
 use crate::status::NodeHealth;
 use crate::tasks::{SpawnBoxed, spawn_blocking};
 use chainring_commands::internal::cold;
@@ -24,7 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
 /// A callback that checks whether a node can be removed now, and returns the reason if it cannot.
@@ -44,11 +48,14 @@ pub(crate) struct Membership {
     dir: PathBuf,
     pub roster: Roster,
     pub book: AddressBook,
+    pub metadata: SharedMetadata,
     state: Mutex<State>,
     /// The node list as last saved in the node's directory. The lock is held during a save.
     saved: tokio::sync::Mutex<Option<Members>>,
     /// Wakes the DNS resolver task when a peer's host name may have been added or changed.
     renamed: Notify,
+    /// Signals each change of the file or of the list.
+    changed: watch::Sender<()>,
     /// Wakes the task that stops this node once the node is removed from the cluster.
     removed: Notify,
 }
@@ -58,9 +65,12 @@ struct State {
     file: ClusterFile,
     /// The merged list of nodes, from the file and from peers.
     known: Members,
-    /// The text of the cluster file with `known` applied.
-    text: String,
-    /// Whether the node has taken other users than those of `text`.
+    /// The cluster file with `known` applied.
+    applied: ClusterFile,
+    /// Whether the file has `cluster-mode`, once it has had that key while the node ran. Until then
+    /// the node's tuning counts, which an embedding program may have set.
+    cluster_mode: Option<bool>,
+    /// Whether the node has taken other users than those of `applied`.
     has_other_users: bool,
     /// The DNS result for each host name in a peer's `udp` setting.
     resolved: BTreeMap<Address, Result<SocketAddr, String>>,
@@ -96,6 +106,7 @@ impl Membership {
         tuning: &Tuning,
         node: &NodeConfig,
         base: &Path,
+        stored: &MetadataStore,
     ) -> Result<Arc<Self>, String> {
         let dir = node.directory(base);
         let file = ClusterFile::render(cluster, tuning);
@@ -103,7 +114,8 @@ impl Membership {
             return Err(standing::explain_removal(&dir));
         }
         let mut state = State {
-            text: file.text().to_string(),
+            applied: file.clone(),
+            cluster_mode: None,
             file,
             known: Members::of(cluster, tuning),
             resolved: BTreeMap::new(),
@@ -142,7 +154,9 @@ impl Membership {
             dir,
             roster: Arc::new(RwLock::new(cluster.clone())),
             book: AddressBook::new(),
+            metadata: SharedMetadata::new(saved_metadata::decided(stored)),
             state: Mutex::new(state),
+            changed: watch::Sender::new(()),
             saved: saved.into(),
             renamed: Notify::new(),
             removed: Notify::new(),
@@ -178,16 +192,9 @@ impl Membership {
         self.lock().has_lost_own_chain
     }
 
-    /// Returns the cluster file from which a replay builds this node's actors.
-    pub fn file_for_trace(&self, cluster: &Cluster) -> String {
-        let mut tuning = Tuning::default().with_deadline(self.tuning.deadline(cluster));
-        for node in &cluster.nodes {
-            let addresses = self.addresses(node.id);
-            tuning =
-                tuning.with_addresses(node.id, addresses.unwrap_or(self.tuning.addresses(node)));
-        }
-        tuning.limits.get_or_insert_default().memory = Some(self.memory.0);
-        cluster.without_secrets().to_text_with(&tuning)
+    /// Returns a receiver that is woken when the file or the list changes.
+    pub fn subscribe(&self) -> watch::Receiver<()> {
+        self.changed.subscribe()
     }
 
     /// Returns the addresses that a node announces.
@@ -196,11 +203,6 @@ impl Membership {
             return Some(self.announced.clone());
         }
         self.lock().known.addresses(id).cloned()
-    }
-
-    /// Returns a node's zone, which may change while it runs.
-    pub fn zone(&self, id: u32) -> Option<String> {
-        self.lock().known.addresses(id)?.zone.clone()
     }
 
     /// Returns the name of a node's machine.
@@ -256,6 +258,13 @@ impl Membership {
         self.lock().has_other_users = differ;
     }
 
+    /// Notes what a cluster file says of `cluster-mode`, even if the rest of it was refused.
+    pub fn note_cluster_mode(&self, file: &Tuning) {
+        let mut state = self.lock();
+        state.cluster_mode = file.cluster_mode.or(state.cluster_mode.and(Some(false)));
+        self.changed.send_replace(());
+    }
+
     /// Merges a node list received from a peer or from the command-line tool.
     ///
     /// # Errors
@@ -277,9 +286,23 @@ impl Membership {
             return Ok(());
         }
         let applied = file.with_members(&known)?;
+        let is_edited = file.tuning().default_copies != state.file.tuning().default_copies;
+        if is_edited && applied.copies(self.own.chain) != state.applied.copies(self.own.chain) {
+            return Err("it changes this chain's min-copies, which needs a restart".into());
+        }
         let newer = applied.cluster().clone();
         let older = self.cluster();
-        let Changes { added, forgotten } = comparable(&older).changes(&comparable(&newer))?;
+        let mut compared = comparable(&newer);
+        // The same values may now be written in another way. The gateway to another chain may also
+        // keep a lower one, since that chain's members apply their own.
+        let is_kept = |(chain, _)| {
+            let [old, new] = [&state.applied, &applied].map(|file| file.copies(chain));
+            old == new || old < new && chain != self.own.chain
+        };
+        if older.chains().zip(newer.chains()).all(is_kept) {
+            compared.min_copies = older.min_copies;
+        }
+        let Changes { added, forgotten } = comparable(&older).changes(&compared)?;
         for node in &forgotten {
             if newer.has_removed_chain(node.chain, older.newest_replica(node.chain)) {
                 state.of_removed_chains.extend(self.book.address(node.replica()));
@@ -298,10 +321,11 @@ impl Membership {
         }
         state.file = file;
         state.known = known;
-        state.text = applied.text().to_string();
+        state.applied = applied;
         state.unlearned = None;
         self.enter(state, newer);
         self.renamed.notify_one();
+        self.changed.send_replace(());
         Ok(())
     }
 
@@ -344,6 +368,7 @@ impl Membership {
     /// Adds warnings to `health` about unresolved host names, failures to merge or save the node
     /// list, and address changes that need a restart.
     pub fn report(&self, health: &mut NodeHealth) {
+        self.report_zones(health);
         let state = self.lock();
         health.warnings.extend(state.resolved.values().filter_map(|found| found.clone().err()));
         health.warnings.extend(state.unlearned.iter().chain(&state.unsaved).cloned());
@@ -378,7 +403,7 @@ impl State {
             tuning.update(applied.tuning());
             cluster.clone_from(applied.cluster());
             self.known = known;
-            self.text = applied.text().to_string();
+            self.applied = applied;
         }
         Ok(Some(saved))
     }

@@ -81,11 +81,13 @@ type Added<P> = Arc<Mutex<Vec<Arc<ActorStatus<P>>>>>;
 /// The published status and view of one actor.
 pub(crate) struct ActorStatus<P: Observe> {
     pub config: ActorConfig,
-    /// If the actor was started while the node ran: the cluster file from which a replay builds it.
-    started_with: Option<String>,
+    /// If the running node is about to start the actor: the file from which a replay builds it.
+    started_with: Mutex<Option<String>>,
     status: Mutex<P::Status>,
     /// The newest view that the actor knows, or `None` until the actor has started.
     view: Mutex<Option<P::View>>,
+    /// The view with which the actor started.
+    first_view: Mutex<Option<P::View>>,
     /// The list of nodes, for finding an actor's node.
     roster: Roster,
     /// The newest logged epoch of each chain. Actors share it, so that a node logs a view once.
@@ -118,7 +120,8 @@ impl<P: Observe> StatusRegistry<P> {
     fn status(&self, config: ActorConfig, started_with: Option<String>) -> Arc<ActorStatus<P>> {
         Arc::new(ActorStatus {
             config,
-            started_with,
+            started_with: Mutex::new(started_with),
+            first_view: Mutex::new(None),
             status: Mutex::default(),
             view: Mutex::new(None),
             roster: Arc::clone(&self.roster),
@@ -185,6 +188,16 @@ impl<P: Observe> ActorStatus<P> {
         self.lock().clone()
     }
 
+    /// Returns the view with which the actor started.
+    pub fn first_view(&self) -> Option<P::View> {
+        lock(&self.first_view).clone()
+    }
+
+    /// Notes the cluster file from which the actor is built for its restart.
+    pub fn will_start_with(&self, file: String) {
+        *lock(&self.started_with) = Some(file);
+    }
+
     /// Lends the view to `look`, if there is one.
     pub fn with_view<T>(&self, look: impl FnOnce(&P::View) -> T) -> Option<T> {
         self.lock().as_ref().map(look)
@@ -246,15 +259,15 @@ impl<P: Observe> ActorObservers<P> {
         }
     }
 
-    /// Begins to observe an actor that starts, if the running node has added it.
+    /// Begins to observe an actor that starts, if the running node has added or replaced it.
     #[cold]
     fn note_start(&mut self, id: Id, trace: &mut Vec<u8>) {
-        let Some(actor) = lock(&self.added).iter().find(|it| it.config.id == id).cloned() else {
-            return;
-        };
-        let Some(file) = &actor.started_with else { return };
+        let added = lock(&self.added).clone();
+        let mut actors = added.iter().chain(self.watches.iter().map(|watch| &watch.actor));
+        let Some(actor) = actors.find(|it| it.config.id == id).cloned() else { return };
+        let Some(file) = lock(&actor.started_with).take() else { return };
         if self.is_traced {
-            trace_added(id, file, trace);
+            trace_added(id, &file, trace);
         }
         self.watches.retain(|watch| watch.actor.config.id != id);
         self.watches.push(Watch::new(actor, self.is_traced.then(Tracer::default)));
@@ -298,6 +311,7 @@ impl<P: Observe> Watch<P> {
             return;
         }
         self.epoch = Some(epoch);
+        lock(&self.actor.first_view).get_or_insert_with(|| view.clone());
         let before = self.actor.lock().replace(view.clone());
         let ActorConfig { role, chain, .. } = self.actor.config;
         let words = || P::describe_view(view, &|ids| self.actor.names(ids.iter().copied()));

@@ -17,10 +17,9 @@ pub(crate) use has::{Has, has};
 pub(crate) use traced::Trace;
 pub(crate) use traffic::{Needs, Traffic, Write};
 
-use crate::config::{Cluster, NodeConfig};
+use crate::config::{Cluster, NodeConfig, Tuning};
 use chainring_model::chain::Reads;
 use chainring_model::coordinator;
-use chainring_model::coordinator::Zones;
 use chainring_model::kv::{self, Op, OpId, Outcome};
 use chainring_model::release::Release;
 use chainring_model::ring::group::ReturnReads;
@@ -72,7 +71,7 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     type Page: Send + 'static;
 
     /// Builds one of a node's actors.
-    fn actor(of: &ActorConfig, cluster: (&Cluster, &Zones), node: &NodeConfig) -> Self::Actor;
+    fn actor(of: &ActorConfig, file: (&Cluster, &Tuning), node: &NodeConfig) -> Self::Actor;
 
     /// Returns the state of an actor that is not running.
     fn stopped() -> Self::State;
@@ -85,6 +84,11 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
 
     /// Reads the view from the store of an actor with this role, if it has one.
     fn stored_view(role: Role, store: &StoreOf<Self>) -> Option<Self::View>;
+
+    /// Returns the store in the state of a coordinator that is restarted when the zones change.
+    fn coordinator_store(_: &Self::State) -> Option<StoreOf<Self>> {
+        None
+    }
 
     /// Returns whether `view` could be a successor of the initial view `first`: the immutable
     /// settings match, and every member satisfies `known`.

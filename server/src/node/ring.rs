@@ -10,14 +10,13 @@ mod traffic;
 
 pub(crate) use machine::named;
 
-use crate::config::{Cluster, NodeConfig};
+use crate::config::{Cluster, NodeConfig, Tuning};
 use crate::node::protocol::followers;
 use crate::node::protocol::{ActorConfig, ClientEvent, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
 use chainring_commands::internal::cold;
 use chainring_model::busy;
 use chainring_model::chain::Reads;
-use chainring_model::coordinator::Zones;
 use chainring_model::coordinator::{self, Coordinator};
 use chainring_model::kv::{self, Op, OpId};
 use chainring_model::membership::{self, Member};
@@ -52,7 +51,7 @@ impl Protocol for RingProtocol {
 
     fn actor(
         of: &ActorConfig,
-        (cluster, zones): (&Cluster, &Zones),
+        (cluster, tuning): (&Cluster, &Tuning),
         node: &NodeConfig,
     ) -> Self::Actor {
         let mut timeouts = cluster.timeouts.of_ring();
@@ -74,7 +73,7 @@ impl Protocol for RingProtocol {
                 let followers = followers(cluster, of.chain);
                 let give_up = cluster.ring.gives_up_after();
                 let coordinator = actors.coordinator(followers, give_up).reconfigurable();
-                Actor::Coordinator(coordinator.spreading_over(zones.clone()))
+                Actor::Coordinator(coordinator.spreading_over(cluster.zones(tuning)))
             }
             Role::Gateway => {
                 let gateway = actors.gateway(of.client.into_iter().collect());
@@ -120,6 +119,11 @@ impl Protocol for RingProtocol {
                 _ => None,
             },
         }
+    }
+
+    fn coordinator_store(state: &Self::State) -> Option<StoreOf<Self>> {
+        let ActorState::Coordinator(coordinator) = state else { return None };
+        Some(coordinator.store.0.clone())
     }
 
     fn can_follow(view: &View, first: &View, known: &dyn Fn(Id) -> bool) -> bool {

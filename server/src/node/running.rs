@@ -13,7 +13,7 @@ use super::members::Membership;
 use super::peers::{Stopping, watch_clocks};
 use super::service::NodeService;
 use super::watchdog::Watchdog;
-use super::{NodeError, NodeOptions, http, takeover, witness};
+use super::{NodeError, NodeOptions, http, metadata, takeover, witness, zones};
 use crate::resp::{Server, ServerOptions};
 use crate::tasks::SpawnBoxed;
 use actors::{Assembled, Connected};
@@ -58,7 +58,7 @@ impl<P: Operate> Running<P> {
         jobs: Jobs,
     ) -> Result<Self, NodeError> {
         // 1. Take what another process may hold: the ports and the stores.
-        let Resources { cluster, server_options, http, stores, witness, endpoint } =
+        let Resources { cluster, zones, server_options, http, stores, witness, endpoint } =
             Resources::<P>::open(&members, base, options.trace.as_deref()).await?;
 
         // 2. Build the actors, and the state that the tasks share.
@@ -90,7 +90,12 @@ impl<P: Operate> Running<P> {
         beside.spawn_boxed(watch_clocks(Arc::clone(&context), clocks));
         let executor =
             tasks::start(&context, disks.upgrade, heard.calls, &mut beside, wiring.is_led);
-        if let Some(executor) = executor.clone().filter(|_| !P::SERVES_BY_QUORUM) {
+        if executor.is_some() {
+            beside.spawn_boxed(metadata::run(Arc::clone(&context), heard.metadata));
+        }
+        if P::SERVES_BY_QUORUM {
+            beside.spawn_boxed(zones::follow(Arc::clone(&context), all_actors.clone(), zones));
+        } else if let Some(executor) = executor.clone() {
             let attachments = Attachments {
                 actors: all_actors.clone(),
                 stores: Arc::new(disks.list),

@@ -16,6 +16,8 @@ pub(super) const FIGURES: u8 = 210;
 pub(super) const STOPPING: u8 = 220;
 /// The topic of the requests with which nodes share subscriptions, scripts and cursors.
 pub(super) const CALLS: u8 = 231;
+/// The topic of the consensus on the metadata, from feature level 4.
+pub(super) const METADATA: u8 = 240;
 
 /// A callback for one topic. It receives the sender and the message, including the topic byte, and
 /// must not block.
@@ -24,7 +26,7 @@ pub(super) type Listener = Box<dyn Fn(Id, &[u8]) + Send + Sync>;
 /// Returns a function that passes each message to its topic's listener, or to the rollback detector
 /// (`witness`) if no topic matches.
 pub(super) fn dispatch(
-    listeners: [(u8, Listener); 5],
+    listeners: [(u8, Listener); 6],
     witness: impl Fn(Id, &[u8]) + Send + Sync,
 ) -> impl Fn(Id, &[u8]) + Send + Sync {
     move |src, bytes| match listeners.iter().find(|(topic, _)| bytes.first() == Some(topic)) {

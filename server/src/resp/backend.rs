@@ -13,6 +13,7 @@ pub use snapshots::ReadSnapshot;
 pub(crate) use snapshots::{BackupSnapshot, TooOld};
 pub(crate) use unready::Unready;
 
+use super::metadata::SharedMetadata;
 use chainring_commands::Level;
 use chainring_commands::limits::Limits;
 use chainring_commands::shard_map::Base;
@@ -50,6 +51,8 @@ pub(crate) trait Backend: Send + Sync {
     fn level(&self) -> Level;
     /// Returns the configured limits on commands, which apply if the level carries limits.
     fn limits(&self) -> Limits;
+    /// Returns what the cluster has agreed on.
+    fn metadata(&self) -> &SharedMetadata;
 
     /// See [`Service::deadline`](super::Service::deadline).
     fn deadline(&self) -> Duration {
@@ -138,10 +141,14 @@ pub(crate) trait Backend: Send + Sync {
         Default::default()
     }
 
-    /// Returns whether the cluster file asks for `cluster-mode`.
-    fn wants_cluster_mode(&self) -> bool {
-        false
+    /// Returns a number if commands may be sent to a chain. A reply counts only if the number is
+    /// the same then: see [`Trust`](chainring_model::internal::Trust).
+    fn ticket(&self, _chain: usize) -> Option<u64> {
+        Some(0)
     }
+
+    /// Uses recovered chains without waiting for the others.
+    fn accept_loss(&self) {}
 
     /// Sets what the node's status says about its chains.
     fn report(&self, _problems: Vec<String>, _warnings: Vec<String>) {}

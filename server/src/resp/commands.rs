@@ -27,6 +27,7 @@ mod pubsub;
 mod quit;
 mod randomkey;
 mod reset;
+mod restore;
 mod role;
 mod scan;
 mod script;

@@ -15,6 +15,7 @@
 //! - A write was never sent: it was queued behind one that missed its deadline, `min-copies` is
 //!   above the chain's length, or on a ring its deadline passed before any replica was sent its
 //!   value.
+//! - The chain was recovered by force, and another one has not answered since.
 //! - The command needs the time, and the nodes have agreed on none.
 //! - A script ends with a `TRYAGAIN` error of its own.
 //! - An `UNSUBSCRIBE` cannot be confirmed by its deadline.
@@ -109,6 +110,8 @@ pub(super) struct Request {
     scripts: Vec<Value>,
     reads: Option<Reads>,
     is_persistent: bool,
+    /// Whether it needs a [ticket](Backend::ticket). The steps of moves do not.
+    needs_ticket: bool,
 }
 
 /// The options shared by all commands of a [`Run`].
@@ -139,7 +142,7 @@ impl Executor {
     ) -> Self {
         let (cursors, calls, sessions, memory, time_wait, limits) = Default::default();
         let scripts = Scripts::new(Arc::clone(&events.subscribers.updates));
-        events.maps.start(node.base(), node.wants_cluster_mode());
+        events.maps.start(node.base());
         let executor = Executor(Arc::new(Inner {
             node: Box::new(node),
             admissions: RwLock::default(),
@@ -321,7 +324,8 @@ impl Executor {
         // A batch of reads has no scripts of its own.
         scripts.iter().filter(|_| reads.is_some()).for_each(|script| run.script(script));
         let bytes = large.map_or_else(|| run.as_bytes().into(), |it| joined(run.as_bytes(), it));
-        Request { chain, bytes, key: key.cloned(), scripts, reads, is_persistent }
+        let needs_ticket = count > 1 && !needs_route;
+        Request { chain, bytes, key: key.cloned(), scripts, reads, is_persistent, needs_ticket }
     }
 
     /// Sends a request to its chain, which has to be one that the node has a gateway to. The node's
@@ -336,13 +340,19 @@ impl Executor {
         let dropped = if reads.is_some() { Failure::Unavailable } else { Failure::Unknown };
         let is_lone = sender.is_none_or(|sender| sender.is_lone);
         let is_whole = !request.scripts.iter().any(Scripts::is_missing);
-        let sent = if is_whole { self.try_send(&request, is_lone) } else { None };
+        let mut ticket =
+            if request.needs_ticket { self.node().ticket(request.chain) } else { Some(0) };
+        let sent =
+            if is_whole && ticket.is_some() { self.try_send(&request, is_lone) } else { None };
         let client = sender.filter(|_| sent.is_none()).map(|sender| Arc::clone(sender.client));
         let mut refused_at = None;
         async move {
             let mut pending = match sent {
                 Some(pending) => pending,
                 None => {
+                    if ticket.is_none() {
+                        ticket = Some(Box::pin(this.await_ticket(request.chain)).await?);
+                    }
                     if !is_whole {
                         let bytes = request.bytes.len();
                         Box::pin(this.find_scripts(&mut request.scripts, bytes)).await?;
@@ -352,6 +362,9 @@ impl Executor {
             };
             loop {
                 let answers = pending.result(&this).await.unwrap_or(Err(dropped))?;
+                if request.needs_ticket && this.node().ticket(request.chain) != ticket {
+                    return Err(dropped);
+                }
                 if reads.is_none() && this.events().trackers.has_clients() {
                     Box::pin(this.await_invalidations(request.chain)).await;
                 }

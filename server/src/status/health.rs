@@ -54,4 +54,7 @@ pub struct NodeHealth {
     pub taken_out: BTreeSet<u32>,
     /// The chains that may have keys, as far as it knows. Empty on a ring.
     pub chains_with_keys: BTreeSet<u32>,
+    /// The chains that must answer before the node uses one that was recovered.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub awaited_chains: BTreeSet<u32>,
 }

@@ -41,6 +41,13 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
         return Err("--to has to name another chain".to_string());
     }
     let (_, status) = chains::status(cluster).map_err(Refusal::why)?;
+    if chains::healths(cluster).any(|health| health.awaited_chains.contains(chain)) {
+        return Err(format!(
+            "chain {chain} stays, because it may have keys that a recovered chain does not know \
+             of: start it, or run `{} recover --accept-loss` if it is lost",
+            crate::cli::me()
+        ));
+    }
     if status.map.active().contains(&(chain - 1)) {
         check_gateways(cluster, *to)?;
         // Keys that come together split no command.

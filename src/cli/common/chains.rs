@@ -3,7 +3,8 @@
 use super::failure::{Cause, Failure};
 use super::{plural, way};
 use chainring::config::{Cluster, NodeConfig, Tuning};
-use chainring::status::me;
+use chainring::status::{NodeHealth, me};
+use chainring_commands::Level;
 use chainring_commands::move_state::ChainsStatus;
 use chainring_commands::shard_map::{Base, Hashing, ShardMap};
 use redis::{Cmd, FromRedisValue, RedisError};
@@ -18,9 +19,9 @@ const PATIENCE: Duration = Duration::from_secs(8);
 const CATCHING_UP: Duration = Duration::from_secs(5);
 
 /// The warning for a chain that continues from older data while another one is down.
-pub const OLD_PLACEMENT: &str = "Another chain does not answer: start it first if you can. If keys \
-    have moved to it after this copy was made, they are served here until it answers, and writes \
-    to them are LOST.";
+pub const OLD_PLACEMENT: &str = "Another chain does not answer: start it if you can. Keys may have \
+    moved to it after this copy was made, so this chain serves only once it answers, or after \
+    `chainring recover --accept-loss`.";
 
 /// Why a node has not carried out a subcommand of `CHAINRING`.
 pub enum Refusal {
@@ -173,16 +174,28 @@ pub fn map(cluster: &Cluster, tuning: &Tuning) -> ShardMap {
     })
 }
 
+/// Returns what each node that answers says of its health.
+pub fn healths(cluster: &Cluster) -> impl Iterator<Item = NodeHealth> {
+    cluster.nodes.iter().filter_map(|node| {
+        let status: String = ask(cluster, node, &command("STATUS")).ok()?;
+        let mut status: serde_json::Value = serde_json::from_str(&status).ok()?;
+        Some(serde_json::from_value(status["health"].take()).unwrap_or_default())
+    })
+}
+
+/// Returns the highest feature level that a running node uses.
+pub fn level(cluster: &Cluster) -> Option<Level> {
+    let level = healths(cluster).map(|health| health.feature_level.unwrap_or(1)).max()?;
+    Some(Level::new(level).unwrap_or(Level::NEWEST))
+}
+
 /// Refuses a zone while the cluster may have a node of an earlier release, even one that is down.
 /// That node could not read the list of nodes.
 pub fn allow_zone(cluster: &Cluster) -> Result<(), String> {
-    let level = |node| {
-        let status: String = ask(cluster, node, &command("STATUS")).ok()?;
-        let status: serde_json::Value = serde_json::from_str(&status).ok()?;
-        Some(status["health"]["feature_level"].as_u64().unwrap_or(1))
-    };
-    match cluster.nodes.iter().filter_map(level).max() {
-        Some(..3) => Err("zones need feature level 3: upgrade and start all nodes first".into()),
+    match level(cluster) {
+        Some(level) if level < Level::THREE => {
+            Err("zones need feature level 3: upgrade and start all nodes first".into())
+        }
         _ => Ok(()),
     }
 }

@@ -10,6 +10,8 @@ use chainring::address::Address;
 use chainring::config::{self, Cluster, KEY_FILE, KeysError, NodeConfig};
 use chainring::internal::ClusterFile;
 use chainring::members::{Members, Remote};
+use chainring::status::NodeHealth;
+use chainring_commands::Level;
 use chainring_runtime::transport::Requester;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
@@ -187,9 +189,24 @@ impl<'a> Change<'a> {
     /// # Errors
     /// When the file cannot be written, or the nodes refuse the change.
     pub fn commit(&self, newer: &ClusterFile) -> Result<usize, String> {
+        self.check_readable(newer)?;
         let (members, has_removal) = self.members_of(newer);
         let told = self.known.tell(&members, has_removal)?;
         file::save(self.path, newer).map(|()| told)
+    }
+
+    /// Refuses a newer file that a running node of an earlier release could not read.
+    fn check_readable(&self, newer: &ClusterFile) -> Result<(), String> {
+        let is_old = |it: NodeHealth| it.supported_feature_level < Some(Level::FOUR.number());
+        if newer.has_default_copies()
+            && !self.file.has_default_copies()
+            && super::chains::healths(self.cluster()).any(is_old)
+        {
+            return Err("the chains differ in their default of min-copies, and a node of an \
+                        earlier release cannot keep that: upgrade the nodes that run, and try again"
+                .to_string());
+        }
+        Ok(())
     }
 
     /// Commits a file that lacks a chain without keys. Its nodes run, and need no check. They exit

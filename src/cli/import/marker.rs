@@ -7,11 +7,15 @@
 //! user without these keys must run one restore at a time, and send `FLUSHALL` before a second
 //! attempt.
 
+use super::fence::Fence;
 use crate::cli::common::archive::Manifest;
-use crate::cli::common::pages::{self, PATIENCE};
-use crate::cli::common::way::{self, explain_read as explain};
+use crate::cli::common::pages;
+use crate::cli::common::way::explain_read as explain;
 use chainring::config::Cluster;
+use chainring_runtime::clock::{BootClock, Clock};
 use redis::Value;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -24,15 +28,30 @@ const LEASE: u64 = 20;
 const INCOMPLETE: &str = "3600";
 
 const RUNNING: &str = "another restore of this backup is running: let it end";
+const HELD_UP: &str = "it was held up, and another restore may have run";
 
 /// The keys of one backup in one cluster.
 #[derive(Clone)]
 pub struct Marker {
     cluster: Cluster,
+    fence: Fence,
     incomplete: String,
     running: String,
     /// The value of `running` while this process has it.
     own: String,
+    lease: Lease,
+}
+
+/// When this process last began a renewal of `running` that succeeded, in seconds since boot.
+#[derive(Clone, Default)]
+pub struct Lease(Arc<AtomicU64>);
+
+impl Lease {
+    /// Fails if another restore may have taken over. This stops a restore that has no fence.
+    pub fn check(&self) -> Result<(), String> {
+        let is_held = BootClock.now().as_secs() < self.0.load(Relaxed) + LEASE;
+        is_held.then_some(()).ok_or(HELD_UP.into())
+    }
 }
 
 /// A marker that a thread keeps alive.
@@ -42,7 +61,9 @@ impl Marker {
     pub fn of(cluster: &Cluster, manifest: &Manifest) -> Self {
         let incomplete = format!("chainring:restoring:{}:{}", manifest.cluster, manifest.began);
         let (running, own) = (format!("{incomplete}:running"), fastrand::u64(..).to_string());
-        Marker { cluster: cluster.clone(), incomplete, running, own }
+        let cluster = cluster.clone();
+        let lease = Lease::default();
+        Marker { cluster, fence: Fence::default(), incomplete, running, own, lease }
     }
 
     /// Waits until a restore that was killed no longer counts as running. Returns whether one is
@@ -59,7 +80,8 @@ impl Marker {
     }
 
     /// Marks the restore as incomplete and running, unless another one runs.
-    pub fn set(self) -> Result<Marked, String> {
+    pub fn set(mut self, fence: Fence) -> Result<Marked, String> {
+        self.fence = fence;
         self.ask(&["SET", &self.running, &self.own, "NX", "EX", &LEASE.to_string()])?;
         if !self.renew()? {
             return Err(RUNNING.to_string());
@@ -77,16 +99,18 @@ impl Marker {
     /// Returns whether this process still has the lease.
     fn renew(&self) -> Result<bool, String> {
         let (own, lease) = (&self.own, &LEASE.to_string());
+        let began = BootClock.now();
         if self.ask(&["SET", &self.running, own, "IFEQ", own, "EX", lease])? == Some(Value::Nil) {
             return Ok(false);
         }
+        self.lease.0.store(began.as_secs(), Relaxed);
         self.ask(&["SET", &self.incomplete, "incomplete", "EX", INCOMPLETE]).map(|_| true)
     }
 
     /// Returns `None` if the user may not use the key.
     fn ask(&self, words: &[&str]) -> Result<Option<Value>, String> {
         let command = redis::cmd(words[0]).arg(&words[1..]).take();
-        let replies = pages::all(&mut way::connect_to_any(&self.cluster, PATIENCE)?, [command]);
+        let replies = pages::all(&mut self.fence.connect(&self.cluster)?, [command]);
         match replies.and_then(|mut replies| replies.remove(0).extract_error()) {
             Ok(reply) => Ok(Some(reply)),
             Err(error) if error.code() == Some("NOPERM") => Ok(None),
@@ -96,6 +120,10 @@ impl Marker {
 }
 
 impl Marked {
+    pub fn lease(&self) -> Lease {
+        self.0.lease.clone()
+    }
+
     /// Ends the lease, and removes the mark if all was written under it.
     pub fn end(self, written: Result<(), String>) -> Result<(), String> {
         let Marked(marker, stop, thread) = self;
@@ -106,9 +134,21 @@ impl Marked {
         let mut keys = keys.chain([&marker.running]);
         let removed = match has_lease {
             Ok(true) => keys.try_for_each(|key| marker.ask(&["DEL", key]).map(drop)),
-            Ok(false) => Err("it was held up, and another restore may have run".to_string()),
+            Ok(false) => Err(HELD_UP.to_string()),
             Err(why) => Err(why),
         };
         written.and(removed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lease_stops_the_writes_once_it_may_have_expired() {
+        let renewed = |ago| Lease(AtomicU64::new(BootClock.now().as_secs() - ago).into());
+        assert_eq!(renewed(0).check(), Ok(()));
+        assert_eq!(renewed(LEASE).check(), Err(HELD_UP.into()));
     }
 }

@@ -7,13 +7,13 @@
 //! named. Otherwise they are placed anew.
 
 use super::backup::Backup;
+use super::fence::{Fence, Predecessor};
 use super::fit::Contents;
-use super::marker::Marker;
+use super::marker::{Lease, Marker};
 use super::staging::Staging;
 use super::writes::Writes;
 use super::{has_keys, placement, write};
-use crate::cli::common::archive::Archive;
-use crate::cli::common::archive::Manifest;
+use crate::cli::common::archive::{Archive, Manifest};
 use crate::cli::common::file::{self, CLUSTER_FILE, USUAL_DIR, find, read};
 use crate::cli::common::keys::DATABASES;
 use crate::cli::common::pages::{self, PATIENCE};
@@ -149,6 +149,22 @@ fn create(
     staging.finish().map_err(failed)
 }
 
+/// Refuses a cluster that has keys, unless they are those of an incomplete restore of this backup.
+/// Returns whether there is one.
+fn check_target(cluster: &Cluster, marker: &Marker) -> Result<bool, String> {
+    let is_incomplete = marker.await_end()?;
+    let mut connection = way::connect_to_any(cluster, PATIENCE)?;
+    let databases = (0..DATABASES).collect();
+    if !is_incomplete && has_keys(&mut connection, &databases).map_err(|error| explain(&error))? {
+        return Err(nothing(
+            "the cluster has keys, so it is not a new one. To discard them, run FLUSHALL as a user \
+             with the permissions `admin` and `write`, and restore again"
+                .to_string(),
+        ));
+    }
+    Ok(is_incomplete)
+}
+
 impl Source {
     fn of(archive: Archive, protocol: Protocol) -> Result<Self, String> {
         let mut contents = Contents::new(protocol);
@@ -163,33 +179,35 @@ impl Source {
     /// Writes all keys into a running cluster. `stays` says whether the cluster is kept, partly
     /// filled, after a failure.
     fn fill(&mut self, cluster: &Cluster, stays: bool) -> Result<(), String> {
-        let mut connection = way::connect_to_any(cluster, PATIENCE)?;
-        let databases = (0..DATABASES).collect();
+        let predecessor = stays.then(|| Predecessor::find(cluster)).flatten();
         let marker = Marker::of(cluster, &self.archive.manifest);
-        if marker.await_end()? {
+        // A restore that is refused must not replace a running one.
+        check_target(cluster, &marker)?;
+        let fence = predecessor.map_or(Ok(Fence::default()), |it| it.replace(cluster));
+        let fence = fence.map_err(nothing)?;
+        let filled = self.fill_behind(fence, cluster, marker, stays);
+        match fence.end(cluster) {
+            false if filled.is_err() => Err("another restore has replaced this one".to_string()),
+            _ => filled,
+        }
+    }
+
+    fn fill_behind(
+        &mut self,
+        fence: Fence,
+        cluster: &Cluster,
+        marker: Marker,
+        stays: bool,
+    ) -> Result<(), String> {
+        // Another restore may have ended since the first check. From here on the fence holds.
+        if check_target(cluster, &marker)? {
             say!("Continuing an incomplete restore: the backup's keys are written again.");
-        } else if has_keys(&mut connection, &databases).map_err(|error| explain(&error))? {
-            return Err(nothing(
-                "the cluster has keys, so it is not a new one. To discard them, run FLUSHALL as a \
-                 user with the permissions `admin` and `write`, and restore again"
-                    .to_string(),
-            ));
         }
         if let Some(map) = self.archive.manifest.map() {
             placement::repeat(cluster, &map).map_err(nothing)?;
         }
-        let marked = marker.set()?;
-        let mut writes = Writes::new(cluster.clone(), connection);
-        let written = write(&mut self.backup, &self.contents, &mut writes);
-        let written =
-            written.and_then(|claims| match (writes.refused(), writes.refused_libraries) {
-                (0, 0) if !claims.hold() => {
-                    Err("the cluster has not confirmed all keys".to_string())
-                }
-                (0, 0) => self.set_notifications(cluster),
-                (0, refused) => Err(count(refused, "library was", "libraries were") + " refused"),
-                (refused, _) => Err(count(refused, "key was", "keys were") + " refused"),
-            });
+        let marked = marker.set(fence)?;
+        let written = self.write_all(cluster, fence, marked.lease());
         let written = marked.end(written);
         let rest = if stays {
             ". Keep clients away, remove the cause, and run this command again"
@@ -199,8 +217,19 @@ impl Source {
         written.map_err(|why| format!("the restore is incomplete: {why}{rest}"))
     }
 
+    fn write_all(&mut self, cluster: &Cluster, fence: Fence, lease: Lease) -> Result<(), String> {
+        let mut writes = Writes::behind(cluster, fence, lease)?;
+        let claims = write(&mut self.backup, &self.contents, &mut writes)?;
+        match (writes.refused(), writes.refused_libraries) {
+            (0, 0) if !claims.hold() => Err("the cluster has not confirmed all keys".to_string()),
+            (0, 0) => self.set_notifications(cluster, fence),
+            (0, refused) => Err(count(refused, "library was", "libraries were") + " refused"),
+            (refused, _) => Err(count(refused, "key was", "keys were") + " refused"),
+        }
+    }
+
     /// Restores `notify-keyspace-events`, which a ring lacks.
-    fn set_notifications(&self, cluster: &Cluster) -> Result<(), String> {
+    fn set_notifications(&self, cluster: &Cluster, fence: Fence) -> Result<(), String> {
         let flags = &self.archive.manifest.notifications;
         if flags.is_empty() {
             return Ok(());
@@ -210,7 +239,7 @@ impl Source {
             return Ok(());
         }
         let set = redis::cmd("CONFIG").arg("SET").arg("notify-keyspace-events").arg(flags).take();
-        let replies = pages::all(&mut way::connect_to_any(cluster, PATIENCE)?, [set]);
+        let replies = pages::all(&mut fence.connect(cluster)?, [set]);
         let done = replies.and_then(|replies| redis::Value::Array(replies).extract_error());
         done.map(drop).map_err(|error| format!("cannot set notify-keyspace-events: {error}"))
     }

@@ -4,6 +4,8 @@
 //! be. So a collection of which any command fails is deleted, and is sent again from its beginning
 //! in a further pass over the file.
 
+use super::fence::Fence;
+use super::marker::Lease;
 use crate::cli::common::keys::{Command, Word};
 use crate::cli::common::pages::{PATIENCE, PAUSE, is_node_failure};
 use crate::cli::common::way;
@@ -28,6 +30,10 @@ pub type Name = (u32, Word);
 pub struct Writes {
     cluster: Cluster,
     connection: Connection,
+    /// The restore that each connection is bound to.
+    fence: Fence,
+    /// The lease of that restore.
+    lease: Option<Lease>,
     /// The database that the connection has selected, if that is known.
     selected: Option<u32>,
     /// The commands to send next, all for one database.
@@ -55,6 +61,8 @@ impl Writes {
         Writes {
             cluster,
             connection,
+            fence: Fence::default(),
+            lease: None,
             selected,
             waiting,
             bytes: 0,
@@ -65,6 +73,12 @@ impl Writes {
             refused_libraries: 0,
             acknowledged: 0,
         }
+    }
+
+    /// Writes only for as long as a restore is the running one.
+    pub fn behind(cluster: &Cluster, fence: Fence, lease: Lease) -> Result<Self, String> {
+        let writes = Writes::new(cluster.clone(), fence.connect(cluster)?);
+        Ok(Writes { fence, lease: Some(lease), ..writes })
     }
 
     /// How many keys were refused.
@@ -106,13 +120,14 @@ impl Writes {
         let start = Instant::now();
         self.bytes = 0;
         while !self.waiting.is_empty() {
+            self.lease.iter().try_for_each(Lease::check)?;
             let sent = std::mem::take(&mut self.waiting);
             let answers = match self.exchange(&sent) {
                 Ok(answers) => answers.into_iter().map(Some).collect(),
                 // The node has died or is cut off: another one takes over.
                 Err(error) => {
                     let another = (start.elapsed() < 2 * PATIENCE)
-                        .then(|| way::connect_to_any(&self.cluster, PATIENCE).ok());
+                        .then(|| self.fence.connect(&self.cluster).ok());
                     self.connection = another.flatten().ok_or_else(|| stopped(&error))?;
                     self.selected = None;
                     vec![None; sent.len()]

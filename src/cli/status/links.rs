@@ -65,7 +65,12 @@ impl Links {
                 }
             }
         }
-        found.differences.retain(|_, values| values.len() > 1);
+        // The nodes know whose value of another chain's `min-copies` has an effect.
+        let mut reported = answered.iter().flat_map(|said| said.differences);
+        let copies_differ = reported.any(|it| it.setting.starts_with("min-copies"));
+        found.differences.retain(|setting, values| {
+            values.len() > 1 && (copies_differ || !setting.starts_with("min-copies of"))
+        });
         found.full = answered.iter().flat_map(|said| said.full).copied().collect();
         let troubled = answered.iter().filter(|said| !said.links.is_empty());
         found.links = troubled.map(|said| (said.node, said.links.to_vec())).collect();

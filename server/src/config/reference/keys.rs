@@ -63,6 +63,9 @@ fn top(cluster: &Cluster) -> Table {
                 "Chains only. The fewest members that a chain shrinks to. When more fail, writes \
                  wait.",
             ),
+        key("default-min-copies", "list of integers", "none")
+            .rules(Should, Restart)
+            .means("Written by `forget` and `replace`, so that each chain keeps its default."),
         key("retain-bytes", "size in bytes", cluster.retains())
             .rules(No, RestartFirst)
             .tried_with("0")
@@ -83,10 +86,10 @@ fn top(cluster: &Cluster) -> Table {
                 "Gives each of the first chains one range of Redis's hash slots, in place of \
                  `hash-tags`. `--cluster-mode` sets it. Stores record it.",
             ),
-        key("cluster-mode", "boolean", false).tried_with("true").means(
+        key("cluster-mode", "boolean", false).rules(No, Live).tried_with("true").means(
             "Chains only. Presents each chain as a shard of Redis Cluster, so that \
              [clients spread their load](operating/growing.md#clients-in-cluster-mode). Refused \
-             until each slot has one chain.",
+             until each slot has one chain. The files of most coordinators of chain 1 decide.",
         ),
         key("answer-as-redis", "boolean", false).tried_with("true").means(
             "Makes `HELLO` and `INFO` report Redis 7.4.0, which redis-py demands for its \

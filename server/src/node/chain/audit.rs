@@ -257,7 +257,7 @@ pub(super) fn health(node: &Context<ChainProtocol>, health: &mut NodeHealth) {
     let Some(replica) = node.registry.with_role(Role::Replica).next() else { return };
     let status = replica.status();
     if status.is_resyncing {
-        let copies = node.with_roster(|cluster| cluster.copies(node.node.chain));
+        let copies = node.members.copies(node.node.chain);
         let is_needed = |view: View| {
             view.chain.contains(&replica.config.id) && view.chain.len() <= view.enough(copies)
         };

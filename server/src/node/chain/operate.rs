@@ -21,7 +21,7 @@ impl Operate for ChainProtocol {
 
     fn harm(node: &Context<Self>, view: &View, lost: &BTreeSet<Id>) -> Option<Harm> {
         let left = view.chain.iter().filter(|id| !lost.contains(id)).count();
-        let copies = node.with_roster(|cluster| cluster.copies(node.node.chain));
+        let copies = node.members.copies(node.node.chain);
         let harm = if left == 0 { Harm::Loses } else { Harm::Stops };
         (left < view.chain.len() && left < copies).then_some(harm)
     }

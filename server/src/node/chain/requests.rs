@@ -1,5 +1,7 @@
 //! Connects clients to the chains, and runs the tasks that form batches and delete expired keys.
 
+mod cluster_mode;
+mod recoveries;
 mod snapshot;
 
 use crate::config::NodeConfig;
@@ -8,6 +10,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::context::{Context, Notice};
 use crate::node::protocol::Role;
 use crate::node::session::batches::start_gathering;
+use crate::resp::SharedMetadata;
 use crate::resp::keep_shared_rows_equal;
 use crate::resp::{Backend, BackupSnapshot, Events, Executor, Peer, ReadSnapshot, Unready};
 use crate::tasks::SpawnBoxed;
@@ -20,6 +23,7 @@ use chainring_model::front::delivery::Member;
 use chainring_model::kv::Table;
 use chainring_runtime::clock::{BootClock, Clock};
 use futures_util::future::BoxFuture;
+use recoveries::Recoveries;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{
@@ -45,6 +49,7 @@ const SMALL_SLICE: usize = 512;
 #[derive(Clone)]
 struct Node {
     context: Arc<Context<ChainProtocol>>,
+    recoveries: Arc<Recoveries>,
 }
 
 /// Starts the tasks that batch commands, delete expired keys, move keys and poll the replica.
@@ -52,7 +57,8 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     // The tasks of added chains end with their gateways: see `gateways`.
     let first_chains = context.clients.all().into_iter().take(context.base().chains as usize);
     let queues = first_chains.map(|it| start_gathering(it, &context.activity, tasks)).collect();
-    let node = Node { context: Arc::clone(context) };
+    let (recoveries, note) = Recoveries::open(context);
+    let node = Node { context: Arc::clone(context), recoveries: recoveries.into() };
     let events = Arc::new(Events::default());
     let (listener, sizes) = (Arc::clone(&events), Arc::clone(context.registry.sizes()));
     let was_large = Arc::<AtomicBool>::default();
@@ -73,6 +79,9 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
         listener.committed(index, effects);
     });
     let executor = Executor::new(node.clone(), queues, Arc::clone(&events));
+    executor.set_cluster_mode(cluster_mode::at_start(context));
+    tasks.spawn_boxed(cluster_mode::follow(Arc::clone(context), executor.clone()));
+    tasks.spawn_boxed(Arc::clone(&node.recoveries).follow(executor.clone(), note));
     _ = context.inputs.receivers.set(events.receivers());
     tasks.spawn_boxed(sweep(node.clone(), executor.clone(), was_large));
     tasks.spawn_boxed(announce_commits(node.clone(), executor.clone()));
@@ -152,8 +161,16 @@ impl Backend for Node {
         self.context.with_roster(|cluster| cold::map(cluster.nodes.iter().map(chain)))
     }
 
-    fn wants_cluster_mode(&self) -> bool {
-        self.context.members.tuning.has_cluster_mode()
+    fn metadata(&self) -> &SharedMetadata {
+        &self.context.members.metadata
+    }
+
+    fn ticket(&self, chain: usize) -> Option<u64> {
+        self.recoveries.ticket(chain as u32)
+    }
+
+    fn accept_loss(&self) {
+        self.recoveries.accept_loss();
     }
 
     fn report(&self, problems: Vec<String>, warnings: Vec<String>) {

@@ -113,7 +113,7 @@ pub(super) async fn answer(members: Arc<Membership>, transport: Arc<OnceLock<Tra
             Question::File(_) if members.lock().has_other_users => Answer::refused(
                 "its cluster file has a change that needs a restart: restart it, or copy the file",
             ),
-            Question::File(from) => Answer::page(&members.lock().text, from),
+            Question::File(from) => Answer::page(members.lock().applied.text(), from),
             Question::Tell(text) => reply(&members, take(&members, &text, false)).await,
             Question::Relay(text) => reply(&members, take(&members, &text, true)).await,
         };

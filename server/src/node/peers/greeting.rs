@@ -57,7 +57,7 @@ impl<P: Operate> Context<P> {
         let news =
             News { is_full, members: self.members.digest(), levels: self.level.get(), notices };
         if last.as_ref() != Some(&news) {
-            let settings = self.with_roster(|cluster| cluster.announced_settings(self.hashing));
+            let settings = self.members.announced_settings(self.hashing);
             transport.greet(news.greeting(settings, self.members.memory));
             *last = Some(news);
         }
@@ -156,7 +156,8 @@ mod tests {
         let shapes = (1..=100).map(|chains| (Protocol::Chain, chains)).chain([(Protocol::Ring, 1)]);
         for (protocol, chains) in shapes {
             let cluster = cluster(protocol, chains);
-            let bytes = news.greeting(cluster.announced_settings(Hashing::Slot), Memory(u32::MAX));
+            let settings = cluster.announced_settings(&Default::default(), Hashing::Slot);
+            let bytes = news.greeting(settings, Memory(u32::MAX));
             assert!(bytes.len() <= LONGEST_GREETING, "{} bytes for {chains} chains", bytes.len());
             assert_eq!(Notices::of(&bytes).as_ref(), Some(&news.notices));
         }

@@ -130,21 +130,33 @@ impl<P: Operate> Context<P> {
     pub fn differences(&self) -> Vec<DifferenceStatus> {
         let greetings = self.transport.get().map(Transport::greetings).unwrap_or_default();
         let mut here = self.settings();
-        here.extend(self.with_roster(|cluster| cluster.announced_settings(self.hashing)));
+        here.extend(self.members.announced_settings(self.hashing));
         let reported = greetings
             .iter()
             .filter_map(|(at, greeting)| Some(differences(self.node_at(*at)?, &here, greeting)));
-        let mut reported: Vec<_> = reported.flatten().collect();
+        let mut reported: Vec<_> = reported.flatten().filter(|it| self.matters(it)).collect();
         cold::sort_by(&mut reported, |one, other| {
             (one.node, &one.setting).cmp(&(other.node, &other.setting))
         });
         reported
     }
 
+    /// Returns `false` for a lower `min-copies` at a node outside that chain, whose members apply
+    /// their own. An old copy of the file leads to that when a chain is added.
+    fn matters(&self, difference: &DifferenceStatus) -> bool {
+        let DifferenceStatus { node, setting, here, there } = difference;
+        let is_lower_here = here.parse::<u32>().ok() < there.parse().ok();
+        let lower = if is_lower_here { self.node.id } else { *node };
+        self.with_roster(|cluster| {
+            let chain = cluster.chain_of_copies(setting);
+            chain.is_none_or(|chain| cluster.nodes_of(chain).any(|node| node.id == lower))
+        })
+    }
+
     /// Returns this node's values of the settings that must match on all nodes. Encryption keys
     /// appear by name only.
     pub fn settings(&self) -> Settings {
-        let mut settings = self.with_roster(|cluster| cluster.settings_with(self.hashing));
+        let mut settings = self.members.settings(self.hashing);
         let keys = self.transport.get().map(Transport::keys).unwrap_or_default();
         let keys = if keys.is_empty() { "none".to_string() } else { keys.join(" before ") };
         settings.insert("key".to_string(), keys);

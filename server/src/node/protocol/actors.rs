@@ -61,7 +61,7 @@ pub(crate) fn actors_with<P: Protocol>(
     deadline: Duration,
     memory: Option<Memory>,
 ) -> Vec<(ActorConfig, P::Actor)> {
-    let (chain, zones) = (node.chain, &cluster.zones(tuning));
+    let chain = node.chain;
     let config = |id, role| ActorConfig { id, role, chain, client: None, deadline, memory };
     let mut configs = vec![config(node.replica(), Role::Replica)];
     configs.extend(node.coordinator().map(|id| config(id, Role::Coordinator)));
@@ -79,7 +79,7 @@ pub(crate) fn actors_with<P: Protocol>(
         configs.push(config(node.coordinator_actor(), Role::Coordinator));
     }
     configs.extend(gateways);
-    configs.into_iter().map(|config| (config, P::actor(&config, (cluster, zones), node))).collect()
+    configs.into_iter().map(|config| (config, P::actor(&config, (cluster, tuning), node))).collect()
 }
 
 /// Returns a chain's gateways, which its coordinators notify of new views.

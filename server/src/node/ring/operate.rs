@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 
 impl Operate for RingProtocol {
     const SPREAD_ADVICE: &'static str = "give it nodes in as many zones as a key has replicas, \
-        and restart its coordinators, which read the zones when they start";
+        and below feature level 4 restart its coordinators";
 
     fn harm(_: &Context<Self>, view: &Self::View, lost: &BTreeSet<Id>) -> Option<Harm> {
         let is_served =

@@ -86,6 +86,10 @@ impl Backend for Node {
         Base::ONE
     }
 
+    fn metadata(&self) -> &crate::resp::SharedMetadata {
+        &self.context.members.metadata
+    }
+
     fn level(&self) -> Level {
         self.context.level.in_use()
     }

@@ -13,6 +13,7 @@ use crate::tasks::spawn_blocking;
 use chainring_commands::Level;
 use chainring_commands::limits::Memory;
 use chainring_commands::shard_map::Hashing;
+use chainring_model::coordinator::Zones;
 use chainring_runtime::trace::TraceFile;
 use chainring_runtime::transport::{Endpoint, Key, TransportConfig, TransportError};
 use std::net::SocketAddr;
@@ -26,6 +27,8 @@ pub(super) type ActorsOf<P> = Vec<(ActorConfig, <P as Protocol>::Actor)>;
 pub(super) struct Resources<P: Operate> {
     /// The cluster that the actors were built for.
     pub cluster: Cluster,
+    /// The zones that they were built with.
+    pub zones: Zones,
     pub server_options: ServerOptions,
     pub http: http::Port,
     pub stores: Stores<P>,
@@ -54,22 +57,25 @@ impl<P: Operate> Resources<P> {
         let cluster = members.cluster();
         let dir = node.directory(base);
         let level = Arc::new(NodeLevel::open(&dir).map_err(StoresError::Disk)?);
-        let actors =
-            actors_with::<P>(&cluster, tuning, node, tuning.deadline(&cluster), Some(*memory));
+        let of_actors = members.actors_tuning(&cluster);
+        let deadline = tuning.deadline(&cluster);
+        let actors = actors_with::<P>(&cluster, &of_actors, node, deadline, Some(*memory));
         let server_options = server_options::of(&cluster, tuning, node, base, actors.len())?;
         let hashing = placement::hashing(&cluster, tuning, node, base)?;
         let http = http::Port::open(tuning.http.unwrap_or_default(), node.id).await?;
         let (actors, disks) = open_stores::<P>(members, hashing, actors, base).await?;
         let witness = witness::Prepared::new(&cluster, node, base, disks.length())?;
         let open_trace = |path: &Path| {
-            let trace = TraceFile::append(path, node.id, &members.file_for_trace(&cluster));
+            let file = cluster.without_secrets().to_text_with(&of_actors);
+            let trace = TraceFile::append(path, node.id, &file);
             trace.map_err(|source| NodeError::Trace { path: path.into(), source })
         };
         let trace = trace.map(open_trace).transpose()?;
         let config = transport_config(&cluster, tuning, *memory, hashing, cluster.keys(base)?);
         let endpoint = bind(node.udp, config, level.in_use())?;
         let stores = Stores { dir, level, hashing, actors, disks, trace };
-        Ok(Resources { cluster, server_options, http, stores, witness, endpoint })
+        let zones = cluster.zones(&of_actors);
+        Ok(Resources { cluster, zones, server_options, http, stores, witness, endpoint })
     }
 }
 
@@ -108,7 +114,7 @@ fn transport_config(
     keys: Vec<Key>,
 ) -> TransportConfig {
     let (number, mtu) = (cluster.wire_number_with(hashing), cluster.mtu);
-    let greeting = greeting(&cluster.announced_settings(hashing));
+    let greeting = greeting(&cluster.announced_settings(tuning, hashing));
     let usual = TransportConfig::default();
     let socket_buffer = tuning.socket_buffer().map_or(usual.socket_buffer, |bytes| bytes as usize);
     let [kept, held] = [memory.transfer_bytes(); 2];

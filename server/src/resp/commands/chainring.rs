@@ -1,7 +1,8 @@
 //! `CHAINRING`: a node's status and backups, and operators' requests to change the membership.
 
 use super::backup::BACKUP;
-use super::chains::{ALLCHAINS, CANCELMOVE, CHAINS, CLOSECHAIN, MOVE};
+use super::chains::{ACCEPTLOSS, ALLCHAINS, CANCELMOVE, CHAINS, CLOSECHAIN, MOVE};
+use super::restore::{BEGINRESTORE, ENDRESTORE, LASTRESTORE, USERESTORE};
 use crate::resp::MembershipRequest;
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::secrets::Secrets;
@@ -32,6 +33,11 @@ pub(super) const CHAINRING: Command = Command {
         CANCELMOVE,
         CLOSECHAIN,
         ALLCHAINS,
+        ACCEPTLOSS,
+        LASTRESTORE,
+        BEGINRESTORE,
+        USERESTORE,
+        ENDRESTORE,
         HELP,
     ],
     ..ROW

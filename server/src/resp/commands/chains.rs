@@ -115,6 +115,19 @@ pub(super) const ALLCHAINS: Command = Command {
     ..ROW
 };
 
+pub(super) const ACCEPTLOSS: Command = Command {
+    name: "ACCEPTLOSS",
+    arity: 2,
+    flags: ADMIN,
+    summary: "Makes this node use recovered chains although another chain does not answer. \
+        `chainring recover --accept-loss` does this at all nodes.",
+    run: |call| {
+        of_chains(call)?.node().accept_loss();
+        Ok(Action::Reply(Reply::OK))
+    },
+    ..ROW
+};
+
 const NO_ANSWER: Reply =
     Reply::error("UNKNOWN a chain has not answered: see `chainring status`, and try again");
 

@@ -24,10 +24,19 @@ impl Default for Maps {
 
 impl Maps {
     /// Begins with the placement that the cluster was created with.
-    pub fn start(&self, base: Base, wants_cluster_mode: bool) {
-        self.wants_cluster_mode.store(wants_cluster_mode, Relaxed);
+    pub fn start(&self, base: Base) {
         *lock(&self.newest) = self.with_ranges(ShardMap::new(base));
         self.number.store(0, Relaxed);
+    }
+
+    pub fn wants_cluster_mode(&self) -> bool {
+        self.wants_cluster_mode.load(Relaxed)
+    }
+
+    pub fn set_cluster_mode(&self, is_on: bool) {
+        let mut newest = lock(&self.newest);
+        self.wants_cluster_mode.store(is_on, Relaxed);
+        *newest = self.with_ranges((*newest.0).clone());
     }
 
     fn with_ranges(&self, map: ShardMap) -> (Arc<ShardMap>, Option<SlotRanges>) {
@@ -45,7 +54,7 @@ impl Maps {
         self.number.load(Relaxed)
     }
 
-    /// Returns the chain of each slot, if the file asks for cluster mode and each slot has one.
+    /// Returns the chain of each slot, if cluster mode is wanted and each slot has one.
     pub fn slot_ranges(&self) -> Option<SlotRanges> {
         lock(&self.newest).1.clone()
     }

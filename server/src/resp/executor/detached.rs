@@ -3,12 +3,14 @@
 
 use super::Executor;
 use crate::resp::backend::{Backend, ReadSnapshot, Run};
+use crate::resp::metadata::SharedMetadata;
 use chainring_commands::limits::Limits;
 use chainring_commands::shard_map::Base;
 use chainring_commands::{Level, Placement};
 use chainring_model::kv::Effects;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::UNIX_EPOCH;
 use tokio::sync::mpsc::UnboundedSender;
@@ -45,6 +47,12 @@ impl Executor {
 }
 
 impl Backend for Detached {
+    fn metadata(&self) -> &SharedMetadata {
+        static NONE: LazyLock<SharedMetadata> =
+            LazyLock::new(|| SharedMetadata::new(Default::default()));
+        &NONE
+    }
+
     fn base(&self) -> Base {
         Placement { chains: self.chains, hash_tags: true }.into()
     }

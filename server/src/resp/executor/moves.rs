@@ -137,7 +137,7 @@ impl Executor {
     }
 
     /// Asks one chain for its status, and then the others, whose answers are thus no older.
-    pub(in crate::resp) async fn statuses(&self, first: u32) -> Vec<Option<Status>> {
+    pub(crate) async fn statuses(&self, first: u32) -> Vec<Option<Status>> {
         let known = self.status(first).await;
         let ask =
             async |chain| if chain == first { known.clone() } else { self.status(chain).await };
@@ -247,7 +247,7 @@ impl Executor {
                 "it has no gateway to a chain with keys: give it the current cluster file".into(),
             );
         }
-        if self.node().wants_cluster_mode() && self.slot_ranges().is_none() {
+        if self.wants_cluster_mode() && self.slot_ranges().is_none() {
             problems.push(
                 "`cluster-mode` is refused, because some slots have keys in several chains: give \
                  each slot to one chain with `chainring chains move --slots`"

@@ -27,7 +27,7 @@ pub(crate) fn unready(node: &Context<ChainProtocol>) -> Option<Unready> {
     let answers = |id: &_| answering.as_ref().is_none_or(|all| all.contains(id));
     let needed = match view.coordinators.is_empty() {
         true => view.chain.len(),
-        false => view.enough(node.with_roster(|cluster| cluster.copies(node.node.chain))),
+        false => view.enough(node.members.copies(node.node.chain)),
     };
     let has_members = view.chain.iter().filter(|id| answers(id)).count() >= needed;
     let reaches_head = node.level.in_use().handles_partial_failures()

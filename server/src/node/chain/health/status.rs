@@ -85,7 +85,7 @@ pub(crate) fn status(node: &Context<ChainProtocol>) -> String {
             received: status.received,
             keys: status.keys,
             learning: status.learning,
-            min_copies: node.with_roster(|cluster| cluster.copies(actor.config.chain)),
+            min_copies: node.members.copies(actor.config.chain),
         }
     });
     let gateways = node.clients.all().into_iter().enumerate();

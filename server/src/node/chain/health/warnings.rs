@@ -40,7 +40,7 @@ struct Warnings {
 /// Runs the checks periodically until the node stops.
 pub(crate) async fn run(node: &Context<ChainProtocol>) {
     let chain = node.node.chain;
-    let copies = node.with_roster(|cluster| cluster.copies(chain));
+    let copies = node.members.copies(chain);
     if copies == 1 {
         warn!(
             chain,

@@ -33,7 +33,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// Removes the node's replica from its chain. Returns once it has left, or if it cannot leave.
 pub(crate) async fn run(node: &Context<ChainProtocol>, heartbeats: &Heartbeats) {
     let (replica, chain) = (node.node.replica(), node.node.chain);
-    let (copies, grant) = node.with_roster(|it| (it.copies(chain), it.timeouts.views().grant));
+    let copies = node.members.copies(chain);
+    let grant = node.with_roster(|cluster| cluster.timeouts.views().grant);
     let view = || node.registry.with_role(Role::Replica).next()?.view();
     // Leave only if `min-copies` members remain, because the force-remove request sent below would
     // otherwise lower that minimum. The request carries the epoch, so it applies only to the view

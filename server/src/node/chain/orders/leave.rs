@@ -18,7 +18,7 @@ pub(crate) fn order(node: &Context<ChainProtocol>, wanted: bool) -> Result<(), S
     if view.coordinators.is_empty() {
         return Err("this chain has no coordinators, so its members are fixed".to_string());
     }
-    let least = view.enough(node.with_roster(|cluster| cluster.copies(node.node.chain))).max(1);
+    let least = view.enough(node.members.copies(node.node.chain)).max(1);
     if !wanted && view.chain.contains(&replica) && view.chain.len() <= least {
         client.send(replica, Message::Join);
         return Err(format!(

@@ -14,7 +14,10 @@ fn bytes_are_what_they_were() {
     ] {
         let cluster = Cluster::parse(file).unwrap();
         let hashing = if hash_tags { Hashing::Tag } else { Hashing::Key };
-        lines.add(&format!("settings({name})"), &greeting(&cluster.settings_with(hashing)));
+        lines.add(
+            &format!("settings({name})"),
+            &greeting(&cluster.settings_with(&Default::default(), hashing)),
+        );
         lines.add(&format!("number({name})"), &cluster.wire_number_with(hashing).to_le_bytes());
     }
     let levels = Levels { supported: 2, in_use: 1 };

@@ -1,0 +1,174 @@
+//! Runs the node's [`MetadataActor`]: supplies what it observes, saves its store, carries its
+//! messages, and publishes its version.
+
+use super::context::{Context, Operate};
+use super::members::{MetadataStore, load_metadata, note, save_metadata};
+use super::topics::{Listener, METADATA};
+use crate::config::{Cluster, NodeConfig};
+use chainring_commands::Level;
+use chainring_model::coordinator::{MsgOf, View as _};
+use chainring_model::internal::metadata::{Metadata, MetadataActor, Observed, Timer, Voters};
+use chainring_runtime::codec;
+use chainring_runtime::driver::Outbox;
+use stateright::actor::{Actor as _, Command, Id, Out};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, sleep_until};
+
+/// Capacity of the queue of other nodes' messages, and the maximum size of one.
+const QUEUE: usize = 256;
+const MESSAGE_BYTES: usize = 128 << 10;
+
+/// The pause after a save has failed, as on a full disk.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// The number of voters where a chain or ring has no coordinators.
+const FIXED_VOTERS: usize = 3;
+
+type Actor = MetadataActor<MetadataStore>;
+type Msg = MsgOf<Metadata>;
+
+/// The queue of other nodes' messages, each with its sender's number.
+pub(super) type Heard = mpsc::Receiver<(u32, Msg)>;
+
+/// Creates a listener that queues other nodes' messages, and the queue's receiver.
+pub(super) fn listener() -> (Listener, Heard) {
+    let (queue, heard) = mpsc::channel(QUEUE);
+    let listener = move |src, bytes: &[u8]| {
+        if bytes.len() <= MESSAGE_BYTES
+            && let Ok(((METADATA, msg), _)) = codec::decode_message(bytes)
+        {
+            _ = queue.try_send((NodeConfig::of_witness(src), msg));
+        }
+    };
+    (Box::new(listener), heard)
+}
+
+/// Takes part in the metadata until the node stops.
+pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
+    node.level.reached(Level::has_metadata).await;
+    let shared = &node.members.metadata;
+    let id = node.node.coordinator_actor();
+    let mut lists = node.members.subscribe();
+    let mut host = Host { node: &node, timers: BTreeMap::new(), own: VecDeque::new(), rounds: 0 };
+    let mut actor = host.actor();
+    let mut out = Out::new();
+    // The node's last process may have voted until this one got the lock of the stores.
+    let store = load_metadata(&node.dir).inspect_err(|why| error!("{why}")).ok();
+    let mut state = Cow::<<Actor as stateright::actor::Actor>::State>::Owned(
+        actor.on_start(id, &store, &mut out),
+    );
+    loop {
+        host.perform(std::mem::take(&mut out)).await;
+        state.iter().for_each(|state| shared.publish(&state.voter.decided));
+        if let Some(msg) = host.own.pop_front() {
+            actor.on_msg(id, &mut state, id, msg, &mut out);
+            continue;
+        }
+        // The timer of the rounds is always set, if the actor has a store.
+        let Some((&timer, &due)) = host.timers.iter().min_by_key(|(_, due)| **due) else { return };
+        let timer = tokio::select! {
+            biased;
+            () = sleep_until(due) => timer,
+            () = shared.submitted() => Timer::Round,
+            _ = lists.changed() => Timer::Round,
+            Some((peer, msg)) = heard.recv() => {
+                let src = node.with_roster(|it| Some(it.node(peer).ok()?.coordinator_actor()));
+                src.inspect(|src| actor.on_msg(id, &mut state, *src, msg, &mut out));
+                continue;
+            }
+        };
+        host.timers.remove(&timer);
+        if timer == Timer::Round {
+            actor = host.actor();
+        }
+        actor.on_timeout(id, &mut state, &timer, &mut out);
+    }
+}
+
+/// Carries out the actor's commands.
+struct Host<'a, P: Operate> {
+    node: &'a Context<P>,
+    timers: BTreeMap<Timer, Instant>,
+    /// The actor's messages to itself.
+    own: VecDeque<Msg>,
+    rounds: usize,
+}
+
+impl<P: Operate> Host<'_, P> {
+    /// Builds the actor for the next round.
+    fn actor(&mut self) -> Actor {
+        let members = &self.node.members;
+        let metadata = members.metadata.current();
+        let named = metadata.zones.keys().chain(&metadata.voters.nodes).copied();
+        let removed = self.node.with_roster(|cluster| {
+            named.filter(|id| cluster.has_forgotten_coordinator(*id)).collect()
+        });
+        let observed = Observed {
+            nodes: members.listed_zones(),
+            removed,
+            cluster_mode: members.file_has_cluster_mode(),
+            coordinators: self.coordinators().unwrap_or_default(),
+            commands: members.metadata.requests(),
+        };
+        self.rounds += 1;
+        let peer = observed.nodes.keys().nth(self.rounds % observed.nodes.len().max(1)).copied();
+        Actor::new(observed, peer)
+    }
+
+    /// Returns the nodes that are to be the voters, unless the node has only a placeholder view.
+    fn coordinators(&self) -> Option<Voters> {
+        let view = self.node.newest_view(1).filter(|view| view.epoch() > 0)?;
+        let mut nodes = view.coordinators().to_vec();
+        if nodes.is_empty() {
+            let first = |cluster: &Cluster| {
+                let first = cluster.nodes_of(1).filter(|node| !node.joins).take(FIXED_VOTERS);
+                first.map(NodeConfig::coordinator_actor).collect()
+            };
+            nodes = self.node.with_roster(first);
+        }
+        Some(Voters { epoch: view.epoch(), nodes })
+    }
+
+    /// Saves before it sends, because a step is atomic.
+    async fn perform(&mut self, out: Out<Actor>) {
+        let saved = out.iter().rev().find_map(|command| match command {
+            Command::Save(store) => Some(store),
+            _ => None,
+        });
+        let mut failure = None;
+        while let Some(store) = saved
+            && let Err(why) = save_metadata(&self.node.dir, store).await
+        {
+            note(&mut failure, Some(format!("this node cannot save the metadata: {why}")));
+            sleep(RETRY).await;
+        }
+        for command in out {
+            match command {
+                Command::Send(dst, msg) => self.send(dst, msg),
+                Command::SetTimer(timer, lasts) => {
+                    let jitter = (lasts.end - lasts.start).mul_f64(fastrand::f64());
+                    self.timers.insert(timer, Instant::now() + lasts.start + jitter);
+                }
+                Command::CancelTimer(timer) => drop(self.timers.remove(&timer)),
+                Command::Save(_) | Command::ChooseRandom(..) => {}
+            }
+        }
+    }
+
+    fn send(&mut self, dst: Id, msg: Msg) {
+        let own = &self.node.node;
+        if dst == own.coordinator_actor() {
+            return self.own.push_back(msg);
+        }
+        let witness = self.node.with_roster(|it| Some(it.node_of_coordinator(dst)?.witness()));
+        if let Some((witness, transport)) = witness.zip(self.node.transport.get()) {
+            let mut post = transport.post();
+            post.send(own.witness(), witness, (METADATA, msg));
+            post.flush();
+        }
+    }
+}
