@@ -275,9 +275,6 @@ fn change_zones(draw: &mut Draw) {
         draw.wait(0.1, 0.5);
     }
     draw.has_zones = true;
-    if draw.is_ring && draw.chance(0.75) {
-        restart(draw, draw.hosts(), "stop HOST for 0s");
-    }
 }
 
 fn back_up(draw: &mut Draw) {

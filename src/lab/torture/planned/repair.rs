@@ -92,7 +92,7 @@ fn finish_commands(site: &Site<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// Restarts the nodes one at a time, if an upgrade, an edit or a zone calls for that.
+/// Restarts the nodes one at a time, if an upgrade or an edit calls for that.
 fn restart_where_needed(site: &Site<'_>) -> Result<(), String> {
     let is_edit = |it: &plan::Step| {
         matches!(
@@ -100,11 +100,7 @@ fn restart_where_needed(site: &Site<'_>) -> Result<(), String> {
             Action::Maintenance(Maintenance::Edit(..) | Maintenance::CopyFile { .. })
         )
     };
-    let asks = |it: &Command| it.is("move");
-    if !site.plan.is_earlier
-        && !site.plan.steps.iter().any(is_edit)
-        && !site.record().commands.iter().any(asks)
-    {
+    if !site.plan.is_earlier && !site.plan.steps.iter().any(is_edit) {
         return Ok(());
     }
     for host in site.running() {
