@@ -110,13 +110,15 @@ mod tests {
     }
 
     #[test]
-    fn answers_to_questions_from_before_a_recovery_confirm_nothing() {
+    fn only_all_chains_answers_after_a_recovery_confirm_it_and_none_may_be_newer() {
         let mut trust = Trust::new(view(1, &[1], None));
         let before = trust.setbacks();
         trust.see(&view(1 + RECOVERY_GAP, &[1], None));
         trust.confirm(before, 3, &[Some(3), Some(2)]);
         assert_eq!(trust.ticket(), None);
-        trust.confirm(trust.setbacks(), 3, &[Some(3), Some(2)]);
-        assert_eq!(trust.ticket(), Some(1));
+        for (other, ticket) in [(None, None), (Some(4), None), (Some(2), Some(1))] {
+            trust.confirm(trust.setbacks(), 3, &[Some(3), other]);
+            assert_eq!(trust.ticket(), ticket);
+        }
     }
 }

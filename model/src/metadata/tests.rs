@@ -1,7 +1,7 @@
 use super::*;
 use crate::coordinator::msg::{Ask, Install};
-use crate::coordinator::{self, Key, Msg, Row};
-use crate::store::MapStore;
+use crate::coordinator::{self, Ballot, Key, Msg, Row};
+use crate::store::{MapStore, Store as _};
 use crate::tests::Solo;
 use std::time::Duration;
 
@@ -114,7 +114,8 @@ fn the_voters_follow_only_a_newer_view_with_other_coordinators() {
         [(voters(3, &[0, 1, 2]), false), (voters(2, &[3]), false), (voters(3, &[3]), true)]
     {
         let requests = metadata.next_requests(0.into(), &Observed { coordinators, ..observed() });
-        assert_eq!(after(&metadata, &requests).voters.epoch, if follows { 3 } else { 2 });
+        let expected = if follows { voters(3, &[3]) } else { voters(2, &[0, 1, 2]) };
+        assert_eq!(after(&metadata, &requests).voters, expected);
     }
 }
 
@@ -177,4 +178,42 @@ fn a_node_with_nothing_to_request_only_asks_once_a_second() {
     assert_eq!(node.fires(Timer::Round), [0, 1, 2].map(|it| (it, ask(version))));
     node.hears(0, ask(version));
     assert_eq!(node.timer(&Timer::Round).unwrap().start, Duration::from_secs(1));
+}
+
+#[test]
+fn a_voter_decides_what_is_requested_for_its_version() {
+    let first = Metadata::founded(voters(2, &[0]));
+    let begin = Request::BeginRestore { id: 7, after: first.version };
+    let commands = vec![begin.clone()];
+    let mut node = start(0, Observed { commands, cluster_mode: true, ..Observed::default() });
+    node.hears(1, Msg::Install(Install { view: first.clone() }));
+    let requests = Requests { version: first.version, all: vec![file(0, true), begin] };
+    let report = Msg::Report(requests.clone());
+    assert_eq!(node.fires(Timer::Round), [(3, ask(first.version)), (0, report.clone())]);
+    assert_eq!(first.next(&BTreeSet::new(), &BTreeMap::new()), None);
+    assert!(!after(&first, &[]).heeds(0.into(), &requests));
+
+    node.hears(0, report);
+    assert_eq!(*decided(&node), after(&first, &requests.all));
+}
+
+#[test]
+fn a_restarted_voter_finishes_the_version_that_it_has_accepted() {
+    let first = Metadata::founded(voters(2, &[0, 1, 2]));
+    let promised = Ballot { round: 1, proposer: 1.into() };
+    let mut store = MapStore::default();
+    store.put(Key::Vote, Row::Vote { promised, accepted: Some((promised, after(&first, &[]))) });
+    store.put(Key::Decided, Row::Decided(first));
+    let mut node = Node::start(MetadataActor::new(observed(), None), 0, store);
+    let sent = node.fires(Timer::Voter(coordinator::Timer::Drive));
+    assert!(matches!(sent[..], [(1, Msg::Prepare(_)), (2, Msg::Prepare(_))]), "{sent:?}");
+}
+
+#[test]
+fn a_lone_coordinator_does_not_replace_living_voters() {
+    let old = Metadata::founded(voters(1, &[1, 2, 3]));
+    let mut node = start(0, Observed { coordinators: voters(2, &[0]), ..observed() });
+    node.hears(1, Msg::Install(Install { view: old.clone() }));
+    node.fires(Timer::Round);
+    assert_eq!(*decided(&node), old);
 }
