@@ -44,7 +44,9 @@ fn the_plans_of_the_repository_pass() {
     for plan in plans {
         let scratch = Scratch::new("plans");
         let run = Run::of_success(search(&scratch).args(["--seeds", &seed(), "--plan"]).arg(&plan));
-        let is_whole = !run.output.contains("skipped") && !run.output.contains(": exit 1");
+        // Of two restores one is refused. Clients start only if the other succeeds.
+        let has_failed = |line: &str| line.contains(": exit 1") && !line.contains("$ restore");
+        let is_whole = !run.output.contains("skipped") && !run.output.lines().any(has_failed);
         assert!(is_whole, "{}\n{}", plan.display(), run.output);
     }
 }
