@@ -44,9 +44,10 @@ fn the_plans_of_the_repository_pass() {
     for plan in plans {
         let scratch = Scratch::new("plans");
         let run = Run::of_success(search(&scratch).args(["--seeds", &seed(), "--plan"]).arg(&plan));
-        // Of two restores one is refused. Clients start only if the other succeeds.
-        let has_failed = |line: &str| line.contains(": exit 1") && !line.contains("$ restore");
-        let is_whole = !run.output.contains("skipped") && !run.output.lines().any(has_failed);
+        // A command that is paused while another one does its work has to fail.
+        let paused = fs::read_to_string(&plan).unwrap().matches("; pause after").count();
+        let failed = run.output.matches(": exit 1").count();
+        let is_whole = !run.output.contains("skipped") && failed == paused;
         assert!(is_whole, "{}\n{}", plan.display(), run.output);
     }
 }

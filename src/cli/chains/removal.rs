@@ -8,7 +8,7 @@ use crate::cli::common::Where;
 use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::members::{Change, spread};
 use crate::cli::common::moves::{Move, is_down_and_empty, settle};
-use chainring::config::KEY_FILE;
+use chainring::config::{KEY_FILE, NodeConfig};
 use chainring::internal::ClusterFile;
 use chainring_commands::move_state::{ChainsStatus, Mode, Status};
 use chainring_commands::shard_map::Selection;
@@ -37,6 +37,14 @@ const DRAINING: Duration = Duration::from_secs(3);
 pub fn run(args: &RemoveArgs) -> Result<(), String> {
     let (file, RemoveArgs { chain, to, .. }) = (&args.cluster.file(), args);
     let cluster = &begin(file, *chain)?.0.cluster().clone();
+    // Another command may have removed the chain, and given its number to a new one.
+    let begin_again = || {
+        let (change, rest) = begin(file, *chain)?;
+        let is_same = |node: &NodeConfig| cluster.node(node.id).is_ok();
+        let is_same = change.cluster().nodes_of(*chain).any(is_same);
+        let replaced = || format!("chain {chain} stays, because it has other nodes by now");
+        is_same.then_some((change, rest)).ok_or_else(replaced)
+    };
     if to == chain {
         return Err("--to has to name another chain".to_string());
     }
@@ -57,13 +65,13 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
     if !needs_no_closing(&status, chain - 1) {
         settle(cluster)?;
         // Ask again, since a chain may have been added during the move.
-        begin(file, *chain)?;
+        begin_again()?;
         let (node, _) = chains::status(cluster).map_err(Refusal::why)?;
         let closed = chains::ask::<()>(cluster, node, command("CLOSECHAIN").arg(chain));
         closed.map_err(|refusal| format!("chain {chain} stays: {}", refusal.why()))?;
         std::thread::sleep(DRAINING);
     }
-    let (change, rest) = begin(file, *chain)?;
+    let (change, rest) = begin_again()?;
     let told = change.commit_unchecked(&rest)?;
     let nodes = Vec::from_iter(change.cluster().nodes_of(*chain).map(|node| node.id.to_string()));
     say!("Chain {chain} is removed from {}.\n{}", file.display(), spread(told));

@@ -39,19 +39,31 @@ impl Move {
     pub fn run(&self, cluster: &Cluster) -> Result<Progress, String> {
         let number = self.order(cluster)?;
         let mut shown = Instant::now();
+        let mut is_closed = false;
         let ended = wait(cluster, |status| {
-            let source = of_chain(status, self.source)?;
+            let was_closed = is_closed;
+            is_closed = of_chain(status, 0).is_some()
+                && ordered(status).is_none_or(|plan| plan.number() != number);
+            // While this program was paused, the source may have been removed, or added anew.
+            let Some(answer) = status.chains.get(self.source as usize) else {
+                return was_closed.then_some(None);
+            };
+            let source = answer.as_ref()?;
             if shown.elapsed() > PROGRESS {
                 shown = Instant::now();
                 progress(status).iter().for_each(|line| show!("{line}\n"));
             }
-            source.ownership.has_left(number).then(|| source.clone())
+            if source.ownership.has_left(number) {
+                return Some(Some(source.clone()));
+            }
+            (was_closed && !source.ownership.is_in(number)).then_some(None)
         })?;
         // A source that takes its keys back uses the next number.
-        if ended.ownership.last > number && ended.progress.outcome != Some(Outcome::Refused) {
-            return Err(format!("another move has followed this one: see `{} chains`", me()));
-        }
-        Ok(ended.progress)
+        let is_own = |it: &Status| {
+            it.ownership.last <= number || it.progress.outcome == Some(Outcome::Refused)
+        };
+        let followed = || format!("another change has followed this move: see `{} chains`", me());
+        ended.filter(is_own).map(|it| it.progress).ok_or_else(followed)
     }
 
     /// Says whether a plan does all that this move would do.
