@@ -11,34 +11,45 @@ fn load(options: &str, name: &str, reply: &str) -> String {
     format!("FUNCTION LOAD {options}#!lua~name={name}\n{function}")
 }
 
-/// Returns commands that create a key of a row's type, and use it with the fewest arguments.
-fn line_of(spec: &Spec) -> String {
-    let create = match spec.group() {
-        "list" => "RPUSH a:k 1",
-        "hash" => "HSET a:k 1 1",
-        "set" => "SADD a:k 1",
-        "sorted-set" | "sorted_set" | "geo" => "ZADD a:k 1 1",
-        "stream" => "XADD a:k 1 1 1",
-        _ => "SET a:k 1",
-    };
-    let mut words = Vec::from_iter(spec.name().split('|'));
-    words.resize(words.len().max(spec.arity().unsigned_abs() as usize), "1");
-    for place in spec.keys(&Vec::from_iter(words.iter().map(|word| word.as_bytes()))) {
-        words[place] = "a:k";
-    }
-    format!("{create}; {}; FLUSHALL", words.join(" "))
-}
-
-/// Returns a line for each row of the table of commands, and for the commands that nodes combine.
-fn lines() -> Vec<String> {
+/// Returns the rows of the table of commands.
+fn rows() -> Vec<&'static Spec> {
     let rows = chainring_commands::all().flat_map(|spec| match spec.subcommands() {
         [] => Vec::from([spec]),
         subcommands => subcommands.iter().collect(),
     });
     // `SWAPDB` is documented to differ, and the other two answer with the time.
     let is_compared = |spec: &&Spec| !["swapdb", "time", "import|inspect"].contains(&spec.name());
-    let mut lines = Vec::from_iter(rows.filter(is_compared).map(line_of));
-    assert!(lines.len() > 200, "{}", lines.len());
+    let rows = Vec::from_iter(rows.filter(is_compared));
+    assert!(rows.len() > 200, "{}", rows.len());
+    rows
+}
+
+/// Returns a command that creates a key of a row's type.
+fn creation(spec: &Spec, key: &str) -> String {
+    match spec.group() {
+        "list" => format!("RPUSH {key} 1"),
+        "hash" => format!("HSET {key} 1 1"),
+        "set" => format!("SADD {key} 1"),
+        "sorted-set" | "sorted_set" | "geo" => format!("ZADD {key} 1 1"),
+        "stream" => format!("XADD {key} 1 1 1"),
+        _ => format!("SET {key} 1"),
+    }
+}
+
+/// Returns a row's command with the fewest arguments.
+fn call(spec: &Spec, key: &str) -> String {
+    let mut words = Vec::from_iter(spec.name().split('|'));
+    words.resize(words.len().max(spec.arity().unsigned_abs() as usize), "1");
+    for place in spec.keys(&Vec::from_iter(words.iter().map(|word| word.as_bytes()))) {
+        words[place] = key;
+    }
+    words.join(" ")
+}
+
+/// Returns a line for each row, and for the commands that nodes combine.
+fn lines() -> Vec<String> {
+    let line = |spec| format!("{}; {}; FLUSHALL", creation(spec, "a:k"), call(spec, "a:k"));
+    let mut lines = Vec::from_iter(rows().into_iter().map(line));
     let library = load("", "l", "x");
     lines.extend([
         "MSET a:k 1 b:k 2; DBSIZE; KEYS a:*; KEYS b:*; INFO keyspace; WAIT 0 0; FLUSHDB".into(),
@@ -77,6 +88,48 @@ fn three_chains_answer_the_table_of_commands_as_one_does() {
     three.move_keys(2, "--prefix a:");
     three.kill(2);
     compare(&three, "after a move, with an empty chain that is down");
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_chain_with_keys_that_is_down_changes_answers_only_into_errors() {
+    let one = with_long_deadline(Protocol::Chain, &["--nodes", "1"]);
+    one.until_newest_level();
+    let mut three = grown(1);
+    super::grow(&mut three, 1);
+    three.move_keys(2, "--prefix a:");
+    let own_key = |prefix: &str, spec: &Spec| format!("{prefix}:{}", spec.name());
+    let rows = rows();
+    let all = Vec::from_iter(rows.iter().map(|spec| creation(spec, &own_key("a", spec))));
+    let all = all.join("; ");
+    Client::of(&three, 0).ask(&all);
+    three.kill(1);
+
+    // Each of these waits for the deadline, so they are sent together.
+    let mut calls = Vec::from_iter(rows.iter().map(|spec| call(spec, &own_key("a", spec))));
+    calls.extend(["DBSIZE", "KEYS *", "SCAN 0 COUNT 1000", "INFO keyspace"].map(String::from));
+    let clients = calls.iter().map(|call| {
+        let mut client = Client::of(&three, 0);
+        client.send(call);
+        client
+    });
+    let mut refused = 0;
+    for (call, mut client) in calls.iter().zip(Vec::from_iter(clients)) {
+        let reply = client.next().unwrap();
+        if reply.starts_with("-TRYAGAIN") || reply.starts_with("-UNKNOWN") {
+            refused += 1;
+        } else {
+            Client::of(&one, 0).ask(&format!("FLUSHALL; {all}"));
+            assert_eq!(reply, Client::of(&one, 0).ask(call), "{call}");
+        }
+    }
+    assert!(refused > rows.len() / 2, "{refused}");
+
+    for spec in rows.iter().filter(|spec| call(spec, "b:").contains("b:")) {
+        let key = own_key("b", spec);
+        let line = format!("{}; {}", creation(spec, &key), call(spec, &key));
+        assert_eq!(Client::of(&three, 0).ask(&line), Client::of(&one, 0).ask(&line), "{line}");
+    }
 }
 
 #[test]

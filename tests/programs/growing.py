@@ -1,16 +1,18 @@
 """Takes a cluster from one chain to two and back, while BullMQ, RQ and Celery work.
 
 The cluster file has a chain of three stopped nodes. Producers and workers use the third, which is
-restarted only while they are idle, and the workers with it.
+restarted only for an upgrade. They are idle then, and the workers are restarted with it.
 
-The head of the source or of the target is killed in each phase of a move. Each job must run exactly
-once. The pause and the rates of a move are only printed.
+The head of the source or of the target is killed in each phase of a move. Then the nodes get zones,
+and one is lost and replaced. Each job must run exactly once. The pause and the rates of a move are
+only printed.
 """
 
 import argparse
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -113,13 +115,16 @@ class Operator:
     def command(self, *words: str) -> list[str]:
         return [self.cluster.program, *words, "--config", self.cluster.file]
 
+    def run(self, *words: str) -> None:
+        subprocess.run(self.command(*words), check=True, stdout=subprocess.DEVNULL)
+
     def restart(self, node: int) -> None:
         self.cluster.nodes[node].terminate()
         self.cluster.nodes[node].wait()
         self.cluster.restart(node)
         self.cluster.until_healthy()
 
-    def restart_all(self, jobs: list[Jobs]) -> None:
+    def upgrade(self, jobs: list[Jobs]) -> None:
         with working(jobs):
             for node in range(OWN_NODE):
                 self.restart(node)
@@ -134,10 +139,25 @@ class Operator:
 
     def add_chain(self) -> None:
         assert reaches(lambda: self.chains()["can_move"], 1)
-        subprocess.run(self.command("chains", "add"), check=True, stdout=subprocess.DEVNULL)
+        self.run("chains", "add")
         text = Path(self.cluster.file).read_text()
         self.cluster.addresses = re.findall(r'^resp = "(.*)"', text, re.MULTILINE)
         self.cluster.nodes += [self.cluster.start(node) for node in range(3, 6)]
+        self.cluster.until_healthy()
+
+    def give_zones(self) -> None:
+        for node, zone in zip(range(len(self.cluster.nodes)), cycle("abc")):
+            self.run("move", str(node + 1), "--zone", zone)
+        self.cluster.until_healthy()
+
+    def replace_first_node(self) -> None:
+        kill(self.cluster.nodes[0])
+        shutil.rmtree(Path(self.cluster.file).with_name("node-1"))
+        # The command refuses until the chain has dropped the node.
+        replace = self.command("replace", "1")
+        assert reaches(lambda: subprocess.call(replace, stdout=subprocess.DEVNULL) == 0, 1, 1)
+        self.cluster.nodes.append(self.cluster.start(len(self.cluster.nodes)))
+        self.cluster.until_healthy()
 
     def head(self, chain: int) -> int:
         """Returns the chain's head, or its next node if that is the workers' own."""
@@ -197,19 +217,20 @@ def run(stack: ExitStack, options: argparse.Namespace) -> None:
         assert reaches(lambda: min(count(each.done) for each in jobs), 5)
     if options.previous:
         cluster.program = options.chainring
-        operator.restart_all(jobs)
-    operator.add_chain()
-    operator.restart_all(jobs)
+        operator.upgrade(jobs)
     with working(jobs):
+        operator.add_chain()
         operator.measure()
         queues = cycle(["rq", "celery", "bullmq"])
         for phase, side in list(product(PHASES, [0, 1]))[:: options.step]:
             assert any(operator.move(next(queues), phase, side) for _ in range(30))
         for queue in [queue for queue, chain in operator.chain_of.items() if chain == 0]:
             operator.move(queue)
+        operator.give_zones()
+        operator.replace_first_node()
     # Nodes close their subscribers here, and Celery then queues its running job again.
     with working([each for each in jobs if each.queue != "celery"]):
-        subprocess.run(operator.command("chains", "remove", "2"), check=True)
+        operator.run("chains", "remove", "2")
     for each in jobs:
         each.check()
     found = sorted(int(value) for _, value in operator.redis.hscan_iter(LARGE, count=5000))
