@@ -366,6 +366,7 @@ fn a_chain_is_recovered_from_an_old_view_while_others_know_more_or_are_down() {
     eventually("the first chain is recovered", || {
         cluster.operate("recover --yes").unwrap_err().contains("not all chains are recovered")
     });
+    eventually("chain 3 is given up", || cluster.operate("recover --accept-loss --yes").is_ok());
     assert_eq!(ask(&cluster, 2, &format!("GET {key}")), "old");
 }
 

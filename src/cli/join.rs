@@ -80,7 +80,7 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
         if chains::level(&cluster).is_some_and(|level| !level.has_metadata()) {
             say!("First restart the coordinators, one at a time, so that they learn its zone.");
         }
-        if args.zone.is_none() {
+        if addresses::zone(&node).is_none() {
             say!(
                 "warning: the ring uses no zones until this node has one: {} move {} --zone NAME",
                 crate::cli::me(),

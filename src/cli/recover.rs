@@ -84,8 +84,10 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
         "The lost nodes must stay off: together they could serve clients as a second cluster, \
          whose writes would be LOST."
     );
-    if !args.yes && !is_confirmed() {
-        return Err("nothing was changed".to_string());
+    let is_as_shown =
+        |old: &Group<'_>| Group::look(&cluster, old.chain).is_ok_and(|it| it.epoch == old.epoch);
+    if !args.yes {
+        confirm(|| groups.iter().all(is_as_shown))?;
     }
     for group in groups {
         let (chain, lost) = (group.chain, lost(&group));
@@ -117,9 +119,19 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     }
 }
 
+/// Asks the operator, who may take long, and then checks that what was shown still holds.
+fn confirm(still_holds: impl FnOnce() -> bool) -> Result<(), String> {
+    if !is_confirmed() {
+        return Err("nothing was changed".to_string());
+    }
+    let outdated = "nothing was changed, because the cluster has changed meanwhile: run this again";
+    still_holds().then_some(()).ok_or(outdated.to_string())
+}
+
 /// Tells the running nodes not to wait for silent chains before they use a recovered one.
 fn accept_loss(cluster: &Cluster, is_sure: bool) -> Result<ExitCode, String> {
-    let awaited = BTreeSet::from_iter(chains::healths(cluster).flat_map(|it| it.awaited_chains));
+    let look = || BTreeSet::from_iter(chains::healths(cluster).flat_map(|it| it.awaited_chains));
+    let awaited = look();
     if awaited.is_empty() {
         return Err(format!(
             "no node waits for a chain, so nothing was changed. To recover a chain, run `{} \
@@ -127,14 +139,14 @@ fn accept_loss(cluster: &Cluster, is_sure: bool) -> Result<ExitCode, String> {
             me()
         ));
     }
-    for chain in awaited {
+    for chain in &awaited {
         say!(
             "Keys that have moved to chain {chain} may be served with older values, and writes to"
         );
         say!("them are LOST if chain {chain} returns.");
     }
-    if !is_sure && !is_confirmed() {
-        return Err("nothing was changed".to_string());
+    if !is_sure {
+        confirm(|| look() == awaited)?;
     }
     for node in &cluster.nodes {
         match chains::ask::<()>(cluster, node, &command("ACCEPTLOSS")) {

@@ -90,6 +90,7 @@ fn a_node_with_an_old_file_learns_of_a_chain_that_is_added_after_a_replacement()
     cluster.until_newest_level();
     cluster.restart_with(1, |text| text);
     cluster.until_healthy();
+    cluster.operate("coordinators 1").unwrap();
     cluster.kill(2);
     eventually("it is forgotten", || cluster.operate("forget 3").is_ok());
     // With hosts, the command creates no stores.

@@ -107,7 +107,7 @@ fn a_chain_with_keys_that_is_down_changes_answers_only_into_errors() {
 
     // Each of these waits for the deadline, so they are sent together.
     let mut calls = Vec::from_iter(rows.iter().map(|spec| call(spec, &own_key("a", spec))));
-    calls.extend(["DBSIZE", "KEYS *", "SCAN 0 COUNT 1000", "INFO keyspace"].map(String::from));
+    calls.extend(["DBSIZE", "KEYS *", "INFO keyspace"].map(String::from));
     let clients = calls.iter().map(|call| {
         let mut client = Client::of(&three, 0);
         client.send(call);

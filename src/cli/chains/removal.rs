@@ -62,7 +62,8 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
         let (keys, mode, watch) = (Selection::ALL, Mode::Force, Duration::ZERO);
         carry_out(cluster, &Move { keys, source: chain - 1, target: to - 1, mode, watch })?;
     }
-    if !needs_no_closing(&status, chain - 1) {
+    let stays_open = needs_no_closing(&status, chain - 1);
+    if !stays_open {
         settle(cluster)?;
         // Ask again, since a chain may have been added during the move.
         begin_again()?;
@@ -72,6 +73,10 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
         std::thread::sleep(DRAINING);
     }
     let (change, rest) = begin_again()?;
+    if stays_open && !needs_no_closing(&chains::status(cluster).map_err(Refusal::why)?.1, chain - 1)
+    {
+        return Err(format!("chain {chain} stays, because it has started: run this again"));
+    }
     let told = change.commit_unchecked(&rest)?;
     let nodes = Vec::from_iter(change.cluster().nodes_of(*chain).map(|node| node.id.to_string()));
     say!("Chain {chain} is removed from {}.\n{}", file.display(), spread(told));

@@ -12,6 +12,7 @@ use crate::cli::common::archive::Manifest;
 use crate::cli::common::pages;
 use crate::cli::common::way::explain_read as explain;
 use chainring::config::Cluster;
+use chainring_client::Connection;
 use chainring_runtime::clock::{BootClock, Clock};
 use redis::Value;
 use std::sync::Arc;
@@ -42,14 +43,14 @@ pub struct Marker {
     lease: Lease,
 }
 
-/// When this process last began a renewal of `running` that succeeded, in seconds since boot.
+/// The time until which this process surely has `running`, in seconds since boot.
 #[derive(Clone, Default)]
 pub struct Lease(Arc<AtomicU64>);
 
 impl Lease {
     /// Fails if another restore may have taken over. This stops a restore that has no fence.
     pub fn check(&self) -> Result<(), String> {
-        let is_held = BootClock.now().as_secs() < self.0.load(Relaxed) + LEASE;
+        let is_held = BootClock.now().as_secs() < self.0.load(Relaxed);
         is_held.then_some(()).ok_or(HELD_UP.into())
     }
 }
@@ -99,23 +100,29 @@ impl Marker {
     /// Returns whether this process still has the lease.
     fn renew(&self) -> Result<bool, String> {
         let (own, lease) = (&self.own, &LEASE.to_string());
-        let began = BootClock.now();
-        if self.ask(&["SET", &self.running, own, "IFEQ", own, "EX", lease])? == Some(Value::Nil) {
-            return Ok(false);
-        }
-        self.lease.0.store(began.as_secs(), Relaxed);
-        self.ask(&["SET", &self.incomplete, "incomplete", "EX", INCOMPLETE]).map(|_| true)
+        let connection = &mut self.fence.connect(&self.cluster)?;
+        let began = BootClock.now().as_secs();
+        let end = match ask(connection, &["SET", &self.running, own, "IFEQ", own, "EX", lease])? {
+            Some(Value::Nil) => return Ok(false),
+            Some(_) => began + LEASE,
+            None => u64::MAX,
+        };
+        self.lease.0.store(end, Relaxed);
+        ask(connection, &["SET", &self.incomplete, "incomplete", "EX", INCOMPLETE]).map(|_| true)
     }
 
-    /// Returns `None` if the user may not use the key.
     fn ask(&self, words: &[&str]) -> Result<Option<Value>, String> {
-        let command = redis::cmd(words[0]).arg(&words[1..]).take();
-        let replies = pages::all(&mut self.fence.connect(&self.cluster)?, [command]);
-        match replies.and_then(|mut replies| replies.remove(0).extract_error()) {
-            Ok(reply) => Ok(Some(reply)),
-            Err(error) if error.code() == Some("NOPERM") => Ok(None),
-            Err(error) => Err(explain(&error)),
-        }
+        ask(&mut self.fence.connect(&self.cluster)?, words)
+    }
+}
+
+/// Returns `None` if the user may not use the key.
+fn ask(connection: &mut Connection, words: &[&str]) -> Result<Option<Value>, String> {
+    let replies = pages::all(connection, [redis::cmd(words[0]).arg(&words[1..]).take()]);
+    match replies.and_then(|mut replies| replies.remove(0).extract_error()) {
+        Ok(reply) => Ok(Some(reply)),
+        Err(error) if error.code() == Some("NOPERM") => Ok(None),
+        Err(error) => Err(explain(&error)),
     }
 }
 
@@ -147,8 +154,8 @@ mod tests {
 
     #[test]
     fn a_lease_stops_the_writes_once_it_may_have_expired() {
-        let renewed = |ago| Lease(AtomicU64::new(BootClock.now().as_secs() - ago).into());
-        assert_eq!(renewed(0).check(), Ok(()));
-        assert_eq!(renewed(LEASE).check(), Err(HELD_UP.into()));
+        let lasting = |left| Lease(AtomicU64::new(BootClock.now().as_secs() + left).into());
+        assert_eq!(lasting(LEASE).check(), Ok(()));
+        assert_eq!(lasting(0).check(), Err(HELD_UP.into()));
     }
 }

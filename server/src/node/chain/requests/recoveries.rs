@@ -69,7 +69,7 @@ impl Recoveries {
     pub async fn follow(self: Arc<Self>, executor: Executor, mut note: Note) {
         self.node.level.reached(Level::moves_keys).await;
         loop {
-            let has_one_chain = executor.chains_in_use() == 1;
+            let has_one_chain = self.known_chains() == 1;
             if has_one_chain {
                 self.accept_loss();
             }
@@ -88,6 +88,11 @@ impl Recoveries {
         }
     }
 
+    /// Counts the chains in the node's list, including those whose gateways have not started yet.
+    fn known_chains(&self) -> usize {
+        self.node.with_roster(|cluster| cluster.chains().count())
+    }
+
     /// Asks all chains, and returns the other chains that have not answered.
     async fn confirm(
         &self,
@@ -96,7 +101,8 @@ impl Recoveries {
     ) -> Vec<u32> {
         let setbacks = doubted.iter().map(|chain| self.with(*chain, |trust| trust.setbacks()));
         let setbacks = Vec::from_iter(setbacks);
-        let all = statuses.await;
+        let mut all = statuses.await;
+        all.resize(all.len().max(self.known_chains()), None);
         let maps = Vec::from_iter(all.iter().map(|it| it.as_ref().map(decided_map)));
         for (chain, setbacks) in doubted.iter().zip(setbacks) {
             let own = all.get(*chain as usize).and_then(Option::as_ref);
