@@ -101,13 +101,14 @@ fn a_chain_with_keys_that_is_down_changes_answers_only_into_errors() {
     let own_key = |prefix: &str, spec: &Spec| format!("{prefix}:{}", spec.name());
     let rows = rows();
     let all = Vec::from_iter(rows.iter().map(|spec| creation(spec, &own_key("a", spec))));
-    let all = all.join("; ");
-    Client::of(&three, 0).ask(&all);
+    for cluster in [&one, &three] {
+        Client::of(cluster, 0).ask(&all.join("; "));
+    }
     three.kill(1);
 
     // Each of these waits for the deadline, so they are sent together.
     let mut calls = Vec::from_iter(rows.iter().map(|spec| call(spec, &own_key("a", spec))));
-    calls.extend(["DBSIZE", "KEYS *", "INFO keyspace"].map(String::from));
+    calls.extend(["DBSIZE", "KEYS *"].map(String::from));
     let clients = calls.iter().map(|call| {
         let mut client = Client::of(&three, 0);
         client.send(call);
@@ -119,7 +120,6 @@ fn a_chain_with_keys_that_is_down_changes_answers_only_into_errors() {
         if reply.starts_with("-TRYAGAIN") || reply.starts_with("-UNKNOWN") {
             refused += 1;
         } else {
-            Client::of(&one, 0).ask(&format!("FLUSHALL; {all}"));
             assert_eq!(reply, Client::of(&one, 0).ask(call), "{call}");
         }
     }

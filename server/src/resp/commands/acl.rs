@@ -166,6 +166,7 @@ mod tests {
                 "chainring|move",
                 "chainring|cancelmove",
                 "chainring|closechain",
+                "chainring|acceptloss",
                 "config|resetstat",
                 "monitor",
                 "slowlog|get",
