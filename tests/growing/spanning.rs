@@ -1,10 +1,12 @@
 //! Several chains answer as one does.
 
-use super::grown;
+use super::{grow, grown};
 use crate::any_node::{ask, key_of_chain, with_long_deadline};
 use crate::batches::client::Client;
-use crate::harness::{Cluster, Protocol, eventually};
+use crate::harness::{Cluster, Protocol, Setup, eventually};
 use chainring_commands::Spec;
+use std::fs;
+use std::path::Path;
 
 fn load(options: &str, name: &str, reply: &str) -> String {
     let function = format!("redis.register_function('{name}',function()~return~'{reply}'~end)");
@@ -95,8 +97,16 @@ fn three_chains_answer_the_table_of_commands_as_one_does() {
 fn a_chain_with_keys_that_is_down_changes_answers_only_into_errors() {
     let one = with_long_deadline(Protocol::Chain, &["--nodes", "1"]);
     one.until_newest_level();
-    let mut three = grown(1);
-    super::grow(&mut three, 1);
+    // Replies that wait for the deadline have to come well within the clients' patience.
+    let before_start: Option<fn(&Path)> = Some(|file| {
+        let text = fs::read_to_string(file).unwrap();
+        fs::write(file, text.replace("deadline = 5000", "deadline = 15000")).unwrap();
+    });
+    let options = &["--nodes", "1"];
+    let mut three = Cluster::set_up(Setup { options, before_start, ..Setup::default() });
+    three.until_newest_level();
+    grow(&mut three, 1);
+    grow(&mut three, 1);
     three.move_keys(2, "--prefix a:");
     let own_key = |prefix: &str, spec: &Spec| format!("{prefix}:{}", spec.name());
     let rows = rows();
