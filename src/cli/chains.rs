@@ -102,9 +102,9 @@ fn add(args: &AddArgs) -> Result<(), String> {
     let (chain, me, file) = (cluster.chains().count() as u32, me(), quoted(file));
     say!("Chain {chain} is in {file}. It has no keys yet.\n{}", spread(told));
     plan::copies(cluster).iter().for_each(|note| say!("note: {note}"));
-    let copies =
+    let elsewhere =
         ", each with a copy of this file and of cluster.key. They wait until all nodes run";
-    let needs = if is_local { "" } else { copies };
+    let needs = if is_local { "" } else { elsewhere };
     say!("1. Start its nodes{needs}:");
     for node in cluster.nodes_of(chain) {
         let start = format!("{me} node --config {file} --id {}", node.id);

@@ -8,7 +8,7 @@ use crate::cli::common::Where;
 use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::members::{Change, spread};
 use crate::cli::common::moves::{Move, is_down_and_empty, settle};
-use chainring::config::{KEY_FILE, NodeConfig};
+use chainring::config::KEY_FILE;
 use chainring::internal::ClusterFile;
 use chainring_commands::move_state::{ChainsStatus, Mode, Status};
 use chainring_commands::shard_map::Selection;
@@ -40,8 +40,7 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
     // Another command may have removed the chain, and given its number to a new one.
     let begin_again = || {
         let (change, rest) = begin(file, *chain)?;
-        let is_same = |node: &NodeConfig| cluster.node(node.id).is_ok();
-        let is_same = change.cluster().nodes_of(*chain).any(is_same);
+        let is_same = change.cluster().nodes_of(*chain).any(|node| cluster.node(node.id).is_ok());
         let replaced = || format!("chain {chain} stays, because it has other nodes by now");
         is_same.then_some((change, rest)).ok_or_else(replaced)
     };
