@@ -8,6 +8,11 @@ pub mod shared {
     pub use crate::shared::{Content, Copier, Inventory, Patch, Request, Response};
 }
 
+/// Chooses the steps of `chains move` and `chains remove`.
+pub mod task {
+    pub use crate::move_task::*;
+}
+
 pub use crate::answer::refusal;
 pub use crate::entry::execute_limited;
 pub use crate::import_state::plan::position::{imported_offset, loading_place};

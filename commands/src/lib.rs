@@ -68,6 +68,7 @@ mod message;
 mod move_limits;
 #[doc(hidden)]
 pub mod move_state;
+mod move_task;
 #[doc(hidden)]
 pub mod mover;
 mod moves;
