@@ -358,7 +358,7 @@ fn a_chain_is_recovered_from_an_old_view_while_others_know_more_or_are_down() {
     let mut cluster = Cluster::made(&["--nodes", "9", "--chains", "3"]);
     cluster.until_healthy();
     let key = crate::any_node::key_of_chain(0, 3);
-    ask(&cluster, 0, &format!("SET {key} old"));
+    eventually("it is written", || ask(&cluster, 0, &format!("SET {key} old")) == "OK");
     cluster.kill(2);
     ask(&cluster, 3, &format!("SET {key} new"));
     [0, 1, 6, 7, 8].into_iter().for_each(|node| cluster.kill(node));

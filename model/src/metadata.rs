@@ -1,5 +1,6 @@
-//! The *metadata*: what all nodes of a cluster agree on, apart from views and data. That is each
-//! node's zone, `cluster-mode`, and which restore may write.
+//! The *metadata*: what all nodes of a cluster agree on, apart from views and data. That is the
+//! list of nodes, their zones, `cluster-mode`, which restore may write, and the [`Operations`] that
+//! operators have asked for.
 //!
 //! One more set of [coordinators](crate::coordinator), the *voters*, decides its versions as the
 //! others decide views. Two pure functions hold all rules:
@@ -9,6 +10,14 @@
 //!
 //! A request counts only for the version that its sender had. So requests cannot race, and a late
 //! copy has no effect. A node asks again in each version until nothing is left to ask for.
+//!
+//! # The list of nodes
+//!
+//! A command that adds or removes nodes is checked by one node, which first merges the agreed list
+//! into its own. The result replaces the agreed list only if that is still the same. So each change
+//! is checked with all earlier ones, and a node number is given out once. The views need no version
+//! for that: a node is removed only while it is down, its peers then drop its messages, and so the
+//! coordinators treat it as any dead node.
 //!
 //! # Files
 //!
@@ -24,13 +33,19 @@
 //! The voters follow the coordinators of chain 1, or of the ring. They grant no leases, so any set
 //! may succeed any other. The first version is *founded* by those coordinators without a vote: it
 //! is empty, and depends only on their view. They found it again if most voters have been removed
-//! from the cluster, as after `recover`. Its number is above all that earlier voters can reach, so
-//! it replaces their versions. The nodes then report their files again, and a restore has to begin
-//! again.
+//! from the cluster, or are silent and no longer the coordinators, as after `recover`. Its number
+//! is above all that earlier voters can reach, so it replaces their versions. The nodes then report
+//! their files again, and a restore or an operation has to begin again.
 
 mod actor;
+mod operations;
+mod steps;
 
 pub use actor::{MetadataActor, State, Timer};
+pub use operations::{
+    Basis, Goal, Operation, Operations, Outcome, Stage, Standing, Step, Task, Update,
+};
+pub use steps::{Group, Next, Order, least_of_ring, odd};
 
 use crate::coordinator::View;
 use serde::{Deserialize, Serialize};
@@ -60,6 +75,19 @@ pub struct Metadata {
     pub cluster_mode: Option<bool>,
     /// The restore that may write.
     pub restore: Restore,
+    /// The list of nodes, as of the last command that added or removed some.
+    pub list: List,
+    /// The commands that the cluster carries out.
+    pub operations: Operations,
+}
+
+/// A list of nodes. Nodes [merge](crate::roster::merge) it into their own.
+#[derive(Clone, Debug, Default, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
+pub struct List {
+    /// The version in which it was agreed, or else the first version.
+    pub version: u64,
+    /// The list as nodes exchange it. It is empty in the first version.
+    pub text: String,
 }
 
 /// The coordinators of one view.
@@ -111,6 +139,10 @@ pub enum Request {
     },
     /// The restore with this id ends.
     EndRestore(u64),
+    /// A list replaces the one of the version that it names.
+    List(List),
+    /// An operation begins or takes a step.
+    Operate(Update),
 }
 
 /// A node's requests, and the version for which they count.
@@ -133,6 +165,10 @@ pub struct Observed {
     pub cluster_mode: bool,
     /// The coordinators in the newest view of chain 1, or of the ring, that it knows.
     pub coordinators: Voters,
+    /// The nodes that do not answer.
+    pub silent: BTreeSet<Id>,
+    /// Its own chain or ring, once its replica has started.
+    pub group: Option<Group>,
     /// The requests that commands have submitted to it.
     pub commands: Vec<Request>,
 }
@@ -155,13 +191,30 @@ impl Metadata {
     pub fn founded(voters: Voters) -> Self {
         let version = voters.epoch.saturating_mul(VERSIONS_PER_EPOCH);
         let restore = Restore { begun: version, running: None };
-        Metadata { version, voters, restore, ..Metadata::default() }
+        let list = List { version, text: String::new() };
+        Metadata { version, voters, restore, list, ..Metadata::default() }
     }
 
-    /// Returns whether no further version can be decided, because there are no voters or too many
-    /// of them have been removed.
+    /// Returns whether most voters answer.
+    pub fn reaches_voters(&self, observed: &Observed) -> bool {
+        let Observed { removed, silent, .. } = observed;
+        self.voters.is_majority(|voter| !removed.contains(voter) && !silent.contains(voter))
+    }
+
+    /// Returns whether the metadata has to be founded: there are no voters, too many of them have
+    /// been removed, or they have fallen silent before they could hand over.
     pub fn lacks_voters(&self, observed: &Observed) -> bool {
+        let Voters { epoch, nodes } = &observed.coordinators;
+        let are_succeeded = *epoch > self.voters.epoch && *nodes != self.voters.nodes;
         !self.voters.is_majority(|voter| !observed.removed.contains(voter))
+            || are_succeeded && !self.reaches_voters(observed)
+    }
+
+    /// Returns what the node `own` does next for the operations. A removed node does nothing.
+    pub fn next_steps(&self, own: Id, observed: &Observed) -> Next {
+        let group = observed.group.as_ref().filter(|_| !self.removed.contains(&own));
+        let steps = |group| self.operations.next_steps(own, group, &self.voters.nodes);
+        group.map(steps).unwrap_or_default()
     }
 
     /// Returns the requests of the node `own` that would change this version.
@@ -179,6 +232,7 @@ impl Metadata {
             }
         }
         all.push(Request::File(own, observed.cluster_mode));
+        all.extend(self.next_steps(own, observed).updates.into_iter().map(Request::Operate));
         all.extend(observed.commands.iter().cloned());
         all.retain(|request| self.is_changed_by(request));
         all
@@ -198,6 +252,8 @@ impl Metadata {
             Request::Remove(_) => true,
             Request::BeginRestore { after, .. } => *after == self.restore.begun,
             Request::EndRestore(id) => self.restore.running == Some(*id),
+            Request::List(list) => list.version == self.list.version,
+            Request::Operate(update) => self.operations.is_changed_by(update),
         }
     }
 
@@ -219,11 +275,14 @@ impl Metadata {
                 self.zones.remove(node);
                 self.files.remove(node);
                 self.removed.insert(*node);
+                self.operations.drop_removed(&self.removed);
             }
             Request::BeginRestore { id, .. } => {
                 self.restore = Restore { begun: self.version, running: Some(*id) };
             }
             Request::EndRestore(_) => self.restore.running = None,
+            Request::List(list) => self.list = List { version: self.version, ..list.clone() },
+            Request::Operate(update) => self.operations.apply(update, &self.removed),
         }
         for is_on in [false, true] {
             if self.files.values().all(|file| *file == is_on) {

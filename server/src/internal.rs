@@ -18,3 +18,11 @@ pub fn default_http_port(node: u32) -> u16 {
 
 /// What a node logs and reports when its data differs from another member's.
 pub const DATA_DIFFERS: &str = crate::status::DATA_DIFFERS;
+
+/// How a node's refusal of a list of nodes begins if the voters have not decided.
+pub const NOT_AGREED: &str = crate::members::NOT_AGREED;
+
+/// Returns a replica of a chain, which tells it from a later chain with its number.
+pub fn replica_of_chain(cluster: &crate::config::Cluster, chain: u32) -> u32 {
+    cluster.newest_replica(chain)
+}

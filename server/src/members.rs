@@ -6,6 +6,9 @@
 //! [exchange](Remote) it, keep it in their directories, and [apply](Members::apply) it to their
 //! cluster files when they read them.
 //!
+//! From feature level 4 on, the cluster agrees on each addition or removal that a command tells a
+//! running node, and on each removal in a file.
+//!
 //! This is only an address book. The views say which nodes hold data and which are coordinators.
 //!
 //! A node never writes its cluster file. It passes on a new or forgotten node that it reads there,
@@ -38,6 +41,10 @@ const FILE: &str = "members.toml";
 /// Marks a node's directory until every other node has recorded its store.
 #[doc(hidden)]
 pub const UNCONFIRMED: &str = "unconfirmed";
+
+/// How a node's refusal of a change begins if the voters have not decided. Another node may reach
+/// them.
+pub(crate) const NOT_AGREED: &str = "the cluster has not agreed on it";
 
 /// The nodes of a cluster, as far as one program knows them.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -166,6 +173,11 @@ impl Members {
     /// Returns the number of chains that the cluster was created with, or 0 if this has no node.
     pub(crate) fn first_chains(&self) -> u32 {
         self.nodes.first().map_or(0, |node| node.gateway.iter().count() as u32)
+    }
+
+    /// Returns the replicas of the listed nodes.
+    pub(crate) fn replicas(&self) -> impl Iterator<Item = u32> {
+        self.nodes.iter().map(|node| node.replica)
     }
 
     /// Returns whether a node of this chain is listed.

@@ -16,6 +16,7 @@ pub mod members;
 pub mod moves;
 pub mod network;
 pub mod newcomer;
+pub mod operations;
 #[cfg(feature = "otlp")]
 pub mod otlp;
 pub mod output;

@@ -1,20 +1,26 @@
 //! `chainring coordinators`: shows or changes the nodes that decide views.
 //!
-//! It adds, removes or replaces one at a time, and returns when all of them know the result. Of two
-//! commands that undo each other's changes, one stops and says so.
+//! The cluster adds, removes or replaces one at a time. The command returns when all of them know
+//! the result. A later command replaces an earlier one, which says so.
 
+pub mod change;
+mod compat;
 pub mod group;
 pub mod removal;
 
+use crate::cli::common::operations::{UNKNOWN_REPLY, Untaken};
 use crate::cli::common::plural::count;
 use crate::cli::common::{Where, addresses, arguments};
 use crate::cli::me;
 use chainring::config::Cluster;
+use chainring_model::internal::metadata::{Goal, Outcome};
+use change::{Change, Progress, await_coordinators, name_of};
 use clap::Args;
-use group::Group;
+use group::{AGAIN, Group};
+use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Which nodes are to be coordinators.
 #[derive(Args, Debug)]
@@ -55,17 +61,7 @@ pub fn run(args: &CoordinatorsArgs) -> Result<ExitCode, String> {
         let mut group = Group::look(&cluster, chain)?;
         if let Some(number) = number {
             group.needs_majority()?;
-            let (members, chosen) = (group.members.clone(), choose(&group, &named, number)?);
-            // A node that has left meanwhile gets no role.
-            let wanted = |now: &Group<'_>| {
-                let mut gone = members.difference(&now.members);
-                match gone.find(|id| chosen.contains(id) && !now.is_coordinator(**id)) {
-                    None => Ok(now.actors(&chosen)),
-                    Some(_) if named.is_empty() => Ok(now.actors(&choose(now, &[], number)?)),
-                    Some(id) => Err(format!("node {id} is no longer a member: name another node")),
-                }
-            };
-            group = group.change(wanted, Duration::from_secs(args.timeout.into()))?;
+            group = seat(group, &named, number, Duration::from_secs(args.timeout.into()))?;
         }
         say!("coordinators of {}: {}", cluster.name_of(chain), group.names());
     }
@@ -91,6 +87,62 @@ fn chain_of(cluster: &Cluster, nodes: &[u32]) -> Result<Option<u32>, String> {
     Ok(chains.pop_first())
 }
 
+/// Makes the `named` nodes the coordinators, or else `number` nodes that are fit for that.
+fn seat<'a>(
+    mut group: Group<'a>,
+    named: &[u32],
+    number: usize,
+    patience: Duration,
+) -> Result<Group<'a>, String> {
+    let Group { cluster, chain, .. } = group;
+    let start = Instant::now();
+    let mut unfit = Vec::new();
+    let mut change = begin(&group, &choose(&group, named, number)?)?;
+    loop {
+        match change.progress(&group)? {
+            Progress::Ended(Outcome::Done) => return await_coordinators(cluster, chain, patience),
+            Progress::Ended(Outcome::Unfit(node) | Outcome::Removed(node)) if named.is_empty() => {
+                unfit.extend(cluster.node_of_coordinator(node).map(|node| node.id));
+                group.live.retain(|node| !unfit.contains(node));
+                change = begin(&group, &choose(&group, named, number)?)?;
+            }
+            Progress::Ended(Outcome::Unfit(node) | Outcome::Removed(node)) => {
+                return Err(format!(
+                    "{} is down, is leaving or is no longer a member, so the coordinators are {}: \
+                     name another node",
+                    name_of(cluster, node),
+                    Group::look(cluster, chain)?.names()
+                ));
+            }
+            Progress::Ended(Outcome::Replaced) => {
+                return Err("another command is changing the coordinators, and has replaced this \
+                            one. Run it again when that has finished"
+                    .into());
+            }
+            Progress::Ended(_) => return Err(UNKNOWN_REPLY.into()),
+            Progress::Running(_) if start.elapsed() >= patience => {
+                return Err(format!(
+                    "the coordinators are {} after {} s, and have not finished the change{}. {}",
+                    group.names(),
+                    patience.as_secs(),
+                    if group.seen.is_settled { "" } else { " (the ring is moving data)" },
+                    change.advice()
+                ));
+            }
+            Progress::Running(_) => {}
+        }
+        std::thread::sleep(AGAIN);
+        group = Group::look(cluster, chain)?;
+    }
+}
+
+fn begin<'a>(group: &Group<'a>, chosen: &[u32]) -> Result<Change<'a>, String> {
+    let wanted =
+        BTreeSet::from_iter(group.actors(chosen).into_iter().map(|id| Id::from(id as usize)));
+    let members = wanted.intersection(&group.seen.members).copied().collect();
+    Change::begin(group, Goal::Coordinators { wanted, members }).map_err(Untaken::why)
+}
+
 /// Returns the `named` nodes, or else picks `number` of them.
 fn choose(group: &Group<'_>, named: &[u32], number: usize) -> Result<Vec<u32>, String> {
     if let Some(node) = named.iter().find(|node| !group.live.contains(node)) {
@@ -106,7 +158,7 @@ fn choose(group: &Group<'_>, named: &[u32], number: usize) -> Result<Vec<u32>, S
             me()
         ));
     }
-    addresses::alternate_zones(group.cluster, &[], &mut nodes);
+    addresses::alternate_zones(group.cluster, &mut nodes);
     nodes.truncate(number);
     Ok(nodes)
 }
@@ -114,43 +166,34 @@ fn choose(group: &Group<'_>, named: &[u32], number: usize) -> Result<Vec<u32>, S
 /// How long a command that removes a stopped node waits for a member to take its role.
 const SUCCESSION: Duration = Duration::from_secs(10);
 
-/// Gives the role of a stopped coordinator, which is about to be forgotten, to a member that has
-/// none. If that cannot be done now, the nodes do it later by themselves.
-pub fn succeed(group: Group<'_>, id: u32) {
-    if !group.is_coordinator(id) {
+/// Says who takes the role of a coordinator that has just been forgotten. The members offer their
+/// standbys by themselves. `before` is from before the removal.
+pub fn report_successor(before: &Group<'_>, id: u32) {
+    if !before.is_coordinator(id) {
         return;
     }
-    let free = |now: &Group<'_>| {
-        let (taken, mut free): (Vec<_>, Vec<_>) =
-            now.candidates().into_iter().partition(|it| now.is_coordinator(*it));
-        addresses::alternate_zones(now.cluster, &taken, &mut free);
-        free.first().copied()
-    };
-    if free(&group).is_none() {
+    if before.candidates().into_iter().all(|node| before.is_coordinator(node)) {
         return say!(
             "node {id} is a coordinator, and no member is free to take its role: the next node \
              that joins takes it."
         );
     }
-    let before = group.current();
-    let wanted = |now: &Group<'_>| {
-        if !now.is_coordinator(id) {
-            return Ok(now.current());
-        }
-        let mut wanted = now.actors(&[free(now).ok_or("no member is free")?]);
-        wanted.extend(now.coordinators.iter().filter(|one| one.node != id).map(|one| one.actor));
-        Ok(wanted)
-    };
-    match group.change(wanted, SUCCESSION) {
-        Ok(group) => {
-            if let Some(new) = group.coordinators.iter().find(|it| !before.contains(&it.actor)) {
+    let start = Instant::now();
+    while start.elapsed() < SUCCESSION {
+        if let Ok(now) = Group::look(before.cluster, before.chain)
+            && !now.is_coordinator(id)
+            && now.has(&now.current())
+        {
+            let new = now.coordinators.iter().filter(|it| !before.current().contains(&it.actor));
+            return new.take(1).for_each(|new| {
                 say!("node {} has taken the role of node {id} as a coordinator.", new.node);
-            }
+            });
         }
-        Err(_) => say!(
-            "node {id} is still a coordinator: a member takes its role when the data has been \
-             moved. `{} status` shows it.",
-            me()
-        ),
+        std::thread::sleep(AGAIN);
     }
+    say!(
+        "node {id} is still a coordinator: a member takes its role when the data has been moved. \
+         `{} status` shows it.",
+        me()
+    );
 }

@@ -7,7 +7,7 @@
 use crate::cli::common::Where;
 use crate::cli::common::file::base_of;
 use crate::cli::common::members::{Change, spread};
-use crate::cli::coordinators::{removal, succeed};
+use crate::cli::coordinators::{removal, report_successor};
 use crate::cli::me;
 use crate::cli::status::{self, Report, RingReport};
 use chainring::config::{Cluster, NodeConfig, Protocol};
@@ -44,8 +44,8 @@ pub fn run(args: &ForgetArgs) -> Result<ExitCode, String> {
             me = me()
         ));
     }
-    succeed(group, id);
     let told = change.commit(&without)?;
+    report_successor(&group, id);
     say!("node {id} was removed from {}; its ids will not be reused.", file.display());
     say!("{}", spread(told));
     let directory = node.directory(base);

@@ -4,7 +4,7 @@ use crate::cli::common::Where;
 use crate::cli::common::members::{Change, fetch, spread};
 use crate::cli::common::newcomer::{Added, Listen, Newcomer};
 use crate::cli::common::{addresses, chains, file::quoted, zones};
-use crate::cli::leave::belong;
+use crate::cli::leave::bring_back;
 use chainring::address::Address;
 use chainring::config::{NodeConfig, Protocol};
 use clap::Args;
@@ -44,7 +44,7 @@ pub struct JoinArgs {
 /// Makes a node's stores, and then adds it to the cluster file; or brings one back.
 pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
     if let Some(id) = args.id {
-        belong(&args.cluster.read()?, id, "JOIN")?;
+        bring_back(&args.cluster.read()?, id)?;
         say!(
             "node {id} will be a member. If it has not left yet, it stays; otherwise it \
              fetches its data again, and `{} status --config {}` shows the progress.",

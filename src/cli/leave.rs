@@ -1,25 +1,20 @@
-//! `chainring leave`: takes a node out of its chain or the ring, by the steps of
-//! [`chainring_model::leave`].
+//! `chainring leave`: has the cluster take a node out of its chain or the ring.
 //!
 //! If no member is free to take a coordinator's role, the coordinators become fewer. Several
-//! commands may run at once: a node whose `leave` is refused stays a member, though on a ring it
-//! may have handed its role on.
-//!
-//! On a ring without `--wait`, it returns early if the node is on its way out, or if enough members
-//! remain after all requests so far. Otherwise it waits, and cancels its request after 30 s. A
-//! later `leave` can overtake a request that is still pending.
+//! commands may run at once: a node whose `leave` is refused stays a member. On a ring without
+//! `--wait`, the command returns once the node is on its way out.
 
 mod look;
-mod role;
 
+use crate::cli::common::operations::{UNKNOWN_REPLY, Untaken};
 use crate::cli::common::{Where, arguments};
+use crate::cli::coordinators::change::{self, Change, Progress, await_coordinators};
 use crate::cli::coordinators::group::{AGAIN, needs_coordinators};
 use crate::cli::{me, status};
 use chainring::config::{Cluster, NodeConfig, Protocol};
-use chainring_model::leave::{Place, Seen, Step, next_step};
+use chainring_model::internal::metadata::{Goal, Outcome, Stage, Standing, odd};
 use clap::Args;
 use look::Look;
-use role::Role;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -38,8 +33,7 @@ pub struct LeaveArgs {
     cluster: Where,
 }
 
-/// How long a change of the coordinators, or a chain's removal of a node, may take without
-/// `--wait`.
+/// How long the command waits without `--wait`.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// How long a ring's progress is reported without `--wait`.
@@ -48,123 +42,137 @@ const BRIEFLY: Duration = Duration::from_secs(2);
 /// Takes a node out, and hands its role as a coordinator on. A node that has not joined yet stays
 /// outside.
 pub fn run(args: &LeaveArgs) -> Result<ExitCode, String> {
-    let (cluster, id) = (&args.cluster.read()?, args.id);
+    let cluster = &args.cluster.read()?;
+    let id = args.id;
     let node = cluster.node(id).map_err(|error| error.to_string())?;
     needs_coordinators(cluster, node.chain)?;
-    let patience = if args.wait { Duration::from_secs(args.timeout.into()) } else { PATIENCE };
-    let is_ring = cluster.protocol == Protocol::Ring;
-    let look = |has_told| match is_ring {
-        true => look::ring(&args.cluster, cluster, id, has_told),
-        false => look::chain(cluster, node, has_told),
-    };
-    let mut now = look(false)?;
-    if now.refusal.is_none() && now.group.is_coordinator(id) {
-        now.group.needs_majority()?;
+    let first = Look::at(&args.cluster, cluster, node)?;
+    first.needs_node(node)?;
+    if first.is_spare && first.group.is_coordinator(id) {
+        first.group.needs_majority()?;
     }
-    let (was_in_view, mut start) = (now.is_in_view, Instant::now());
-    let (mut role, mut has_told, mut said) = (Role::default(), false, None);
-    loop {
-        let seen = see(&now, &mut role, id);
-        match next_step(seen, has_told) {
-            Step::Finish => break,
-            // An earlier command may have told the node, and been interrupted.
-            Step::Refuse | Step::Withdraw => {
-                return Err(withdraw(cluster, id, now.refusal.unwrap_or_default()));
-            }
-            Step::HandOver if start.elapsed() >= patience => {
-                return Err(now.group.unfinished(patience, role.refused));
-            }
-            Step::HandOver => role.hand_over(&now.group, id)?,
-            Step::Tell if !has_told => {
-                // The node refuses if another one has just left.
-                let refusal = |why| look(false).ok().and_then(|it| it.refusal).unwrap_or(why);
-                belong(cluster, id, "LEAVE").map_err(refusal)?;
-                (has_told, start) = (true, Instant::now());
-            }
-            Step::Tell if now.may_be_needed && start.elapsed() >= patience => {
-                let refusal = format!(
-                    "the ring cannot spare node {id} once its other changes have finished, so the \
-                     node stays. Add another node first (`{} join`)",
-                    me()
-                );
-                return Err(withdraw(cluster, id, refusal));
-            }
-            Step::Tell if now.may_be_needed => {}
-            Step::Tell if start.elapsed() >= patience => {
-                return Err(format!(
-                    "node {id} is still in {} after {} s: check `{me} status`, and run this \
-                     command again. `{me} join --id {id}` cancels the request",
-                    cluster.name_of(node.chain),
-                    patience.as_secs(),
-                    me = me()
-                ));
-            }
-            // The node may have restarted before it stored the request. The next view explains a
-            // refusal.
-            Step::Tell if !is_ring => drop(belong(cluster, id, "LEAVE")),
-            Step::Tell if !args.wait && !seen.is_coordinator && start.elapsed() >= BRIEFLY => {
-                say!("`{} leave {id} --wait` waits until it has left, and may be stopped.", me());
-                return Ok(ExitCode::SUCCESS);
-            }
-            Step::Tell => {}
+    let change = Change::begin(&first.group, Goal::Leave(node.coordinator_actor()));
+    let change = change.map_err(|untaken| explain(id, untaken))?;
+    let Some(outcome) = follow(args, cluster, node, change)? else {
+        say!("`{} leave {id} --wait` waits until it has left, and may be stopped.", me());
+        return Ok(ExitCode::SUCCESS);
+    };
+    match outcome {
+        Outcome::Done => report(node, &first).map(|()| ExitCode::SUCCESS),
+        Outcome::Needed => Err(Look::at(&args.cluster, cluster, node).unwrap_or(first).refusal),
+        Outcome::Replaced => Err(format!("node {id} stays, because it was told to join meanwhile")),
+        Outcome::NoSuccessor => {
+            Err(format!("node {id} is a coordinator, and no other member can take its role"))
         }
-        if let Some(waits) = now.waits.filter(|it| has_told && Some(it) != said.as_ref()) {
+        Outcome::Removed(_) => Err(format!("node {id} was removed from the cluster meanwhile")),
+        _ => Err(UNKNOWN_REPLY.into()),
+    }
+}
+
+/// Shows the progress of the operation, and returns its outcome unless it is not waited for.
+fn follow(
+    args: &LeaveArgs,
+    cluster: &Cluster,
+    node: &NodeConfig,
+    mut change: Change<'_>,
+) -> Result<Option<Outcome>, String> {
+    let id = node.id;
+    let start = Instant::now();
+    let may_return = cluster.protocol == Protocol::Ring && !args.wait;
+    let mut said = None;
+    loop {
+        let now = Look::at(&args.cluster, cluster, node)?;
+        if let Some(waits) = now.waits.filter(|it| now.is_spare && Some(it) != said.as_ref()) {
             say!("node {id} is leaving: {waits}.");
             said = Some(waits);
         }
+        let is_told = match change.progress(&now.group)? {
+            Progress::Running(stage) => stage == Stage::Told,
+            Progress::Ended(outcome) => return Ok(Some(outcome)),
+        };
+        let goes_on = matches!(change, Change::Submitted(_)) || !now.group.is_coordinator(id);
+        if may_return && is_told && goes_on && start.elapsed() >= BRIEFLY {
+            return Ok(None);
+        }
+        // A ring may move data for long before this program can hand the role on.
+        let is_long = args.wait || may_return && is_told;
+        let patience = if is_long { Duration::from_secs(args.timeout.into()) } else { PATIENCE };
+        if start.elapsed() >= patience {
+            let what = if now.is_in_view { "in" } else { "a coordinator of" };
+            return Err(format!(
+                "node {id} is still {what} {} after {} s. {}. `{} join --id {id}` cancels it",
+                cluster.name_of(node.chain),
+                patience.as_secs(),
+                change.advice(),
+                me()
+            ));
+        }
         std::thread::sleep(AGAIN);
-        now = look(has_told)?;
     }
-    say!("{}", result(cluster, node, was_in_view));
-    Ok(ExitCode::SUCCESS)
+}
+
+/// Tells a node to be a member again, which ends its `leave` if that is under way.
+pub fn bring_back(cluster: &Cluster, id: u32) -> Result<(), String> {
+    let node = cluster.node(id).map_err(|error| error.to_string())?;
+    let mut stay = match change::submit(cluster, &[node], 0, &Goal::Stay(node.coordinator_actor()))
+    {
+        Ok(stay) => stay,
+        // A chain may need its member while the voters are down. A `leave` notices this order.
+        Err(Untaken::NoMetadata | Untaken::NotYet(_)) => return belong(cluster, id, "JOIN"),
+        Err(untaken) => return Err(explain(id, untaken)),
+    };
+    let start = Instant::now();
+    while start.elapsed() < PATIENCE {
+        match stay.standing()? {
+            Some(Standing::Ended(Outcome::Done)) => return Ok(()),
+            Some(Standing::Ended(_)) => {
+                return Err(format!("another command has taken node {id} out meanwhile"));
+            }
+            _ => std::thread::sleep(AGAIN / 4),
+        }
+    }
+    Err(format!("node {id} has not taken the request yet, which goes on: see `{} status`", me()))
 }
 
 /// Sends a node the order `word`, which is `JOIN` or `LEAVE`.
 pub fn belong(cluster: &Cluster, id: u32, word: &str) -> Result<(), String> {
     let node = cluster.node(id).map_err(|error| error.to_string())?;
-    status::order(cluster, node, &[word]).map_err(|why| {
-        format!(
+    status::order(cluster, node, &[word]).map_err(|why| explain(id, Untaken::Silent(why)))
+}
+
+fn explain(id: u32, untaken: Untaken) -> String {
+    match untaken {
+        Untaken::Silent(why) => format!(
             "node {id} did not get the request: {why}. The node must be running to join or leave"
-        )
-    })
-}
-
-fn see(Look { group, is_in_view, refusal, .. }: &Look<'_>, role: &mut Role, id: u32) -> Seen {
-    let place = match (is_in_view, refusal) {
-        (false, _) => Place::Outside,
-        (true, None) => Place::Spare,
-        (true, Some(_)) => Place::Needed,
-    };
-    let is_coordinator = role.is_held(group, id);
-    // A ring may move data for hours.
-    let hands_over_first = group.cluster.protocol == Protocol::Ring
-        && group.live.contains(&id)
-        && !role.would_return(group, id);
-    Seen { place, is_coordinator, hands_over_first }
-}
-
-/// Tells a node to stay after all, and returns the command's error.
-fn withdraw(cluster: &Cluster, id: u32, refusal: String) -> String {
-    match belong(cluster, id, "JOIN") {
-        Ok(()) => refusal,
-        Err(why) => format!(
-            "{refusal}. If it was told to leave, run `{} join --id {id}` to undo that ({why})",
-            me()
         ),
+        untaken => format!("node {id} did not take the request: {}", untaken.why()),
     }
 }
 
-fn result(cluster: &Cluster, node: &NodeConfig, was_in_view: bool) -> String {
-    let (id, name, me) = (node.id, cluster.name_of(node.chain), me());
-    match (cluster.protocol, was_in_view) {
-        (Protocol::Chain, _) => {
-            format!("node {id} has left {name}, and may be stopped. Then run `{me} forget {id}`.")
+/// Says that the node has left. `before` is from the start of the command.
+fn report(node: &NodeConfig, before: &Look<'_>) -> Result<(), String> {
+    let cluster = before.group.cluster;
+    let id = node.id;
+    let me = me();
+    let group = await_coordinators(cluster, node.chain, PATIENCE)?;
+    if before.group.is_coordinator(id) {
+        say!("node {id} has handed its role on; the coordinators are {}.", group.names());
+        let count = odd(before.group.coordinators.len());
+        if group.coordinators.len() < count {
+            say!("When more nodes have joined, run `{me} coordinators --count {count}`.");
         }
-        (Protocol::Ring, true) => format!(
+    }
+    let name = cluster.name_of(node.chain);
+    match (cluster.protocol, before.is_in_view) {
+        (Protocol::Chain, _) => {
+            say!("node {id} has left {name}, and may be stopped. Then run `{me} forget {id}`.");
+        }
+        (Protocol::Ring, true) => say!(
             "node {id} is outside the ring. It still serves clients; stop it if it is not needed."
         ),
         (Protocol::Ring, false) => {
-            format!("node {id} is not in the ring, and stays outside: stop it if it is not needed.")
+            say!("node {id} is not in the ring, and stays outside: stop it if it is not needed.");
         }
     }
+    Ok(())
 }

@@ -11,11 +11,13 @@
 
 use crate::cli::common::Where;
 use crate::cli::common::chains::{self, OLD_PLACEMENT, Refusal, command};
-use crate::cli::coordinators::group::{AGAIN, Group, is_running, odd};
+use crate::cli::coordinators::group::{AGAIN, Group, is_running};
 use crate::cli::me;
 use crate::cli::status::{self, Report, RingReport};
 use chainring::config::{Cluster, Protocol};
+use chainring_commands::Level;
 use chainring_model::coordinator::RECOVERY_GAP;
+use chainring_model::internal::metadata::odd;
 use clap::Args;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
@@ -77,7 +79,8 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     }
     say!("If a lost node still has its disk, start it instead: this command bypasses consensus.");
     say!("{}", risk(cluster.protocol));
-    if !silent.is_empty() {
+    let waits = !silent.is_empty() && chains::level(&cluster).is_some_and(Level::moves_keys);
+    if waits {
         say!("{OLD_PLACEMENT}");
     }
     say!(
@@ -109,7 +112,7 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
             "{} {}. Run `{me} replace` for each lost node, and then `{me} coordinators --count \
              {before}`.",
             cluster.name_of(chain),
-            if silent.is_empty() { "serves again" } else { "waits for the other chains" },
+            if waits { "waits for the other chains" } else { "serves again" },
             me = me()
         );
     }
@@ -148,13 +151,17 @@ fn accept_loss(cluster: &Cluster, is_sure: bool) -> Result<ExitCode, String> {
     if !is_sure {
         confirm(|| look() == awaited)?;
     }
+    let answering = status::answering(cluster);
     for node in &cluster.nodes {
         match chains::ask::<()>(cluster, node, &command("ACCEPTLOSS")) {
+            Err(Refusal::Silent(why)) if answering.contains(&node.replica()) => {
+                return Err(format!("{why}. It runs, and still waits: run this again"));
+            }
             Ok(()) | Err(Refusal::Silent(_) | Refusal::Old) => {}
             Err(refusal) => return Err(format!("node {}: {}", node.id, refusal.why())),
         }
     }
-    say!("The running nodes use all chains that answer. Repeat this for nodes that are added.");
+    say!("The running nodes use all chains that answer. Repeat this for nodes that start later.");
     Ok(ExitCode::SUCCESS)
 }
 

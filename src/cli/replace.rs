@@ -4,7 +4,7 @@ use crate::cli::common::Where;
 use crate::cli::common::members::{Change, fetch, spread};
 use crate::cli::common::newcomer::{Added, Listen, Newcomer};
 use crate::cli::common::{file::quoted, zones};
-use crate::cli::coordinators::{removal, succeed};
+use crate::cli::coordinators::{removal, report_successor};
 use crate::cli::me;
 use chainring::address::Address;
 use chainring::config::NodeConfig;
@@ -57,8 +57,10 @@ pub fn run(args: &ReplaceArgs) -> Result<ExitCode, String> {
         ))?
     } else {
         let lost = change.cluster().node(id).map_err(|error| error.to_string())?;
-        succeed(removal::check(&change, lost)?, id);
-        in_place_of(&file, &change, lost, newcomer(args, &change, lost))?
+        let group = removal::check(&change, lost)?;
+        let added = in_place_of(&file, &change, lost, newcomer(args, &change, lost))?;
+        report_successor(&group, id);
+        added
     };
     say!("node {} replaces node {id} in {}.", node.id, file.display());
     say!("{}", spread(told));

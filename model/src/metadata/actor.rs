@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::convert::identity;
 use std::time::Duration;
 
-/// The interval between two rounds while a node waits for a version, and otherwise.
+/// The interval between two rounds while a node waits for a version or a view, and otherwise.
 const RETRY: Duration = Duration::from_millis(200);
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -19,7 +19,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug)]
 pub struct MetadataActor<S> {
     observed: Observed,
-    peer: Option<Id>,
+    peers: Vec<Id>,
     voter: Coordinator<Metadata, S>,
 }
 
@@ -43,12 +43,17 @@ pub enum Timer {
 }
 
 impl<S: Store<Key, Row<Metadata>>> MetadataActor<S> {
-    /// Creates the actor. In a round it also asks `peer` for a newer version. A node chooses all
+    /// Creates the actor. In a round it also asks `peers` for a newer version. A node chooses all
     /// others in turn, so that it catches up even if all voters that it knows are gone.
-    pub fn new(observed: Observed, peer: Option<Id>) -> Self {
+    pub fn new(observed: Observed, peers: Vec<Id>) -> Self {
         let followers = observed.nodes.keys().copied().collect();
         let voter = Coordinator::new(followers, Timeouts::default()).reconfigurable();
-        MetadataActor { observed, peer, voter }
+        MetadataActor { observed, peers, voter }
+    }
+
+    /// Returns what the actor was built from.
+    pub fn observed(&self) -> &Observed {
+        &self.observed
     }
 
     /// Fills the store of a node that has no version yet.
@@ -62,12 +67,13 @@ impl<S: Store<Key, Row<Metadata>>> MetadataActor<S> {
         let version = metadata.version;
         let voters = &metadata.voters.nodes;
         let coordinators = &self.observed.coordinators.nodes;
-        let mut asked = BTreeSet::from_iter(voters.iter().chain(coordinators).chain(&self.peer));
+        let mut asked = BTreeSet::from_iter(voters.iter().chain(coordinators).chain(&self.peers));
         asked.remove(&id);
         out.broadcast(asked, &Msg::Ask(Ask { epoch: version }));
 
         let all = metadata.next_requests(id, &self.observed);
-        let pause = if all.is_empty() { INTERVAL } else { RETRY };
+        let is_idle = all.is_empty() && metadata.operations.running.is_empty();
+        let pause = if is_idle { INTERVAL } else { RETRY };
         if !all.is_empty() {
             out.broadcast(voters, &Msg::Report(Requests { version, all }));
         }

@@ -1,3 +1,4 @@
+use super::operations::tests::{begin, ids, leave};
 use super::*;
 use crate::coordinator::msg::{Ask, Install};
 use crate::coordinator::{self, Ballot, Key, Msg, Row};
@@ -34,7 +35,7 @@ fn observed() -> Observed {
 fn start(id: usize, observed: Observed) -> Node {
     let mut store = MapStore::default();
     MetadataActor::init(&mut store);
-    Solo::start(MetadataActor::new(observed, Some(3.into())), id, store)
+    Solo::start(MetadataActor::new(observed, vec![3.into()]), id, store)
 }
 
 fn decided(node: &Node) -> &Metadata {
@@ -204,7 +205,7 @@ fn a_restarted_voter_finishes_the_version_that_it_has_accepted() {
     let mut store = MapStore::default();
     store.put(Key::Vote, Row::Vote { promised, accepted: Some((promised, after(&first, &[]))) });
     store.put(Key::Decided, Row::Decided(first));
-    let mut node = Node::start(MetadataActor::new(observed(), None), 0, store);
+    let mut node = Node::start(MetadataActor::new(observed(), Vec::new()), 0, store);
     let sent = node.fires(Timer::Voter(coordinator::Timer::Drive));
     assert!(matches!(sent[..], [(1, Msg::Prepare(_)), (2, Msg::Prepare(_))]), "{sent:?}");
 }
@@ -216,4 +217,54 @@ fn a_lone_coordinator_does_not_replace_living_voters() {
     node.hears(1, Msg::Install(Install { view: old.clone() }));
     node.fires(Timer::Round);
     assert_eq!(*decided(&node), old);
+}
+
+#[test]
+fn silent_voters_are_replaced_only_by_other_coordinators_of_a_newer_view() {
+    let metadata = Metadata::founded(voters(2, &[0, 1, 2]));
+    for (coordinators, removed, silent, expected) in [
+        (voters(3, &[0]), ids(&[]), ids(&[1, 2]), (false, true)),
+        (voters(3, &[0]), ids(&[1]), ids(&[2]), (false, true)),
+        (voters(3, &[0]), ids(&[]), ids(&[2]), (true, false)),
+        (voters(2, &[0]), ids(&[]), ids(&[1, 2]), (false, false)),
+        (voters(3, &[0, 1, 2]), ids(&[]), ids(&[1, 2]), (false, false)),
+    ] {
+        let observed = Observed { coordinators, removed, silent, ..observed() };
+        assert_eq!(
+            (metadata.reaches_voters(&observed), metadata.lacks_voters(&observed)),
+            expected
+        );
+    }
+}
+
+#[test]
+fn of_two_lists_that_follow_the_same_one_the_first_is_taken() {
+    let first = Metadata::founded(voters(2, &[0]));
+    let list = |text: &str| Request::List(List { version: first.version, text: text.into() });
+    let next = after(&first, &[list("one"), list("two")]);
+    assert_eq!(next.list, List { version: next.version, text: "one".into() });
+    assert_eq!(after(&next, &[list("two")]).list, next.list);
+}
+
+#[test]
+fn a_node_proposes_the_steps_of_its_operation_until_it_is_removed() {
+    let group = Group { chain: 1, epoch: 2, is_leaving: true, ..Group::default() };
+    let observed = Observed { group: Some(group.clone()), ..observed() };
+    let first = Metadata::founded(voters(2, &[0, 1, 2]));
+    let full = after(&first, &first.next_requests(3.into(), &observed));
+    let request = Request::Operate(begin(7, 1, 2, leave(3)));
+    let begun = after(&full, std::slice::from_ref(&request));
+    assert!(!begun.is_changed_by(&request));
+    let told = Update::Advance(7, group.basis(), Step::Enter(Stage::Told));
+    assert_eq!(begun.next_requests(3.into(), &observed), [Request::Operate(told)]);
+
+    let mut node = start(3, self::observed());
+    node.hears(0, Msg::Install(Install { view: begun.clone() }));
+    node.fires(Timer::Round);
+    assert_eq!(node.timer(&Timer::Round).unwrap().start, Duration::from_millis(200));
+
+    let removed = after(&begun, &[Request::Remove(3.into())]);
+    assert_eq!(removed.operations.standing(7), Some(Standing::Ended(Outcome::Removed(3.into()))));
+    let unaware = Metadata { operations: begun.operations, ..removed };
+    assert_eq!(unaware.next_steps(3.into(), &observed), Next::default());
 }

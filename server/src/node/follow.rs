@@ -61,7 +61,9 @@ pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients:
         if seen.as_ref() == Some(&text) {
             applied = current;
             newest = None;
-            if refused_file.as_ref().is_some_and(|file| members.follow(file).is_ok()) {
+            if let Some(file) = &refused_file
+                && members.follow(file).await.is_ok()
+            {
                 clients.access.set_unapplied(Unapplied::File, None);
                 refused_file = None;
             }
@@ -80,7 +82,7 @@ pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients:
             continue;
         }
         applied = current;
-        let refused = apply(file, &path, &members, &mut clients).err();
+        let refused = apply(file, &path, &members, &mut clients).await.err();
         refused_file = file.as_ref().ok().filter(|_| refused.is_some()).cloned();
         clients.access.set_unapplied(Unapplied::File, refused);
         seen = Some(text);
@@ -95,7 +97,7 @@ fn inode(path: &Path) -> Option<u64> {
 ///
 /// # Errors
 /// When a change is not applied. The error message has no secrets, so any user may read it.
-fn apply(
+async fn apply(
     parsed: &Result<ClusterFile, ConfigError>,
     path: &Path,
     members: &Membership,
@@ -110,7 +112,7 @@ fn apply(
     })?;
     // Users are updated even if the rest of the file is refused.
     clients.follow(newer);
-    let followed = members.follow(newer);
+    let followed = members.follow(newer).await;
     members.note_users(newer.cluster());
     members.note_cluster_mode(newer.tuning());
     followed.map_err(|why| format!("cluster file change ignored, except for users: {why}"))

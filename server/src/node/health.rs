@@ -32,6 +32,7 @@ impl<P: Operate> Context<P> {
             links: self.measured_links(),
             zone: self.members.zone(self.node.id),
             moving: lock(&self.findings.moving).clone(),
+            operations: self.operations(),
             taken_out: lock(&self.findings.taken_out).clone(),
             chains_with_keys: lock(&self.findings.chains_with_keys).clone(),
             awaited_chains: lock(&self.findings.awaited_chains).clone(),

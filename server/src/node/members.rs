@@ -1,9 +1,11 @@
 //! Tracks the cluster's nodes and their addresses. The list combines the cluster file with the
 //! [`Members`] learned from peers, and has host names resolved.
 //!
-//! At run time, updates come from the cluster file, [`gossip`] and the [`resolver`]. All go through
-//! [`Membership`], which keeps the node list and the transport's address book consistent.
+//! At run time, updates come from the cluster file, the [`agreement`], [`gossip`] and the
+//! [`resolver`]. All go through [`Membership`], which keeps the node list and the transport's
+//! address book consistent.
 
+mod agreement;
 mod gossip;
 mod resolver;
 mod saved_metadata;
@@ -233,7 +235,7 @@ impl Membership {
     /// # Errors
     /// When a change needs a restart, or removes a node that is running or still needed. No change
     /// is applied in that case.
-    pub fn follow(&self, file: &ClusterFile) -> Result<(), String> {
+    pub async fn follow(&self, file: &ClusterFile) -> Result<(), String> {
         let newer = file.cluster();
         let mut known = file.members();
         let older = self.lock().file.cluster().nodes.clone();
@@ -242,14 +244,27 @@ impl Membership {
                 known.forget(node);
             }
         }
-        self.check_removals(&known).map_err(|why| format!("it removes a node, but {why}"))?;
-        let mut state = self.lock();
-        known.merge(&state.known);
-        self.take(&mut state, file.clone(), known).map_err(|why| {
+        let removes = |why| format!("it removes a node, but {why}");
+        let differs = |why| {
             format!(
                 "only users, joining nodes and addresses can change without a restart, but {why}"
             )
-        })
+        };
+        let merged = |state: &State| {
+            let mut merged = known.clone();
+            merged.merge(&state.known);
+            merged
+        };
+        self.check_removals(&known).map_err(removes)?;
+        if self.has_agreed_list() && self.cluster().nodes.iter().any(|it| known.has_forgotten(it)) {
+            let fit = |state: &State| self.fit(state, file, &merged(state)).map(drop);
+            fit(&self.lock()).map_err(differs)?;
+            let check = |_: &Members| self.check_removals(&known).map(|()| known.clone());
+            self.agree(check).await.map_err(removes)?;
+        }
+        let mut state = self.lock();
+        let merged = merged(&state);
+        self.take(&mut state, file.clone(), merged).map_err(differs)
     }
 
     /// Notes the cluster file whose users are in force, even if the rest of it was refused.
@@ -285,24 +300,9 @@ impl Membership {
             self.removed.notify_one();
             return Ok(());
         }
-        let applied = file.with_members(&known)?;
-        let is_edited = file.tuning().default_copies != state.file.tuning().default_copies;
-        if is_edited && applied.copies(self.own.chain) != state.applied.copies(self.own.chain) {
-            return Err("it changes this chain's min-copies, which needs a restart".into());
-        }
+        let (applied, Changes { added, forgotten }) = self.fit(state, &file, &known)?;
         let newer = applied.cluster().clone();
         let older = self.cluster();
-        let mut compared = comparable(&newer);
-        // The same values may now be written in another way. The gateway to another chain may also
-        // keep a lower one, since that chain's members apply their own.
-        let is_kept = |(chain, _)| {
-            let [old, new] = [&state.applied, &applied].map(|file| file.copies(chain));
-            old == new || old < new && chain != self.own.chain
-        };
-        if older.chains().zip(newer.chains()).all(is_kept) {
-            compared.min_copies = older.min_copies;
-        }
-        let Changes { added, forgotten } = comparable(&older).changes(&compared)?;
         for node in &forgotten {
             if newer.has_removed_chain(node.chain, older.newest_replica(node.chain)) {
                 state.of_removed_chains.extend(self.book.address(node.replica()));
@@ -327,6 +327,37 @@ impl Membership {
         self.renamed.notify_one();
         self.changed.send_replace(());
         Ok(())
+    }
+
+    /// Returns a file with a list applied, and how that differs from what the node uses.
+    ///
+    /// # Errors
+    /// When the result is invalid, or needs a restart.
+    fn fit(
+        &self,
+        state: &State,
+        file: &ClusterFile,
+        known: &Members,
+    ) -> Result<(ClusterFile, Changes), String> {
+        let applied = file.with_members(known)?;
+        let is_edited = file.tuning().default_copies != state.file.tuning().default_copies;
+        if is_edited && applied.copies(self.own.chain) != state.applied.copies(self.own.chain) {
+            return Err("it changes this chain's min-copies, which needs a restart".into());
+        }
+        let newer = applied.cluster();
+        let older = self.cluster();
+        let mut compared = comparable(newer);
+        // The same values may now be written in another way. The gateway to another chain may also
+        // keep a lower one, since that chain's members apply their own.
+        let is_kept = |(chain, _)| {
+            let [old, new] = [&state.applied, &applied].map(|file| file.copies(chain));
+            old == new || old < new && chain != self.own.chain
+        };
+        if older.chains().zip(newer.chains()).all(is_kept) {
+            compared.min_copies = older.min_copies;
+        }
+        let changes = comparable(&older).changes(&compared)?;
+        Ok((applied, changes))
     }
 
     /// Installs `cluster` as the current node list, with resolved addresses, and updates the

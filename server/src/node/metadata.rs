@@ -12,7 +12,7 @@ use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
 use stateright::actor::{Actor as _, Command, Id, Out};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -20,10 +20,13 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 /// Capacity of the queue of other nodes' messages, and the maximum size of one.
 const QUEUE: usize = 256;
-const MESSAGE_BYTES: usize = 128 << 10;
+const MESSAGE_BYTES: usize = 256 << 10;
 
 /// The pause after a save has failed, as on a full disk.
 const RETRY: Duration = Duration::from_secs(1);
+
+/// How long a node of an unencrypted cluster may be unheard before it counts as silent.
+const SILENCE: Duration = Duration::from_millis(2500);
 
 /// The number of voters where a chain or ring has no coordinators.
 const FIXED_VOTERS: usize = 3;
@@ -53,7 +56,8 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
     let shared = &node.members.metadata;
     let id = node.node.coordinator_actor();
     let mut lists = node.members.subscribe();
-    let mut host = Host { node: &node, timers: BTreeMap::new(), own: VecDeque::new(), rounds: 0 };
+    let mut host = Host::new(&node);
+    let mut merged = None;
     let mut actor = host.actor();
     let mut out = Out::new();
     // The node's last process may have voted until this one got the lock of the stores.
@@ -63,7 +67,14 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
     );
     loop {
         host.perform(std::mem::take(&mut out)).await;
-        state.iter().for_each(|state| shared.publish(&state.voter.decided));
+        if let Some(metadata) = state.as_ref().as_ref().map(|state| &state.voter.decided) {
+            // Whoever sees a version then also sees its nodes.
+            if merged.replace(metadata.list.version) != Some(metadata.list.version) {
+                _ = node.members.learn_agreed(&metadata.list);
+            }
+            shared.set_reaches_voters(metadata.reaches_voters(actor.observed()));
+            shared.publish(metadata);
+        }
         if let Some(msg) = host.own.pop_front() {
             actor.on_msg(id, &mut state, id, msg, &mut out);
             continue;
@@ -77,13 +88,18 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
             _ = lists.changed() => Timer::Round,
             Some((peer, msg)) = heard.recv() => {
                 let src = node.with_roster(|it| Some(it.node(peer).ok()?.coordinator_actor()));
-                src.inspect(|src| actor.on_msg(id, &mut state, *src, msg, &mut out));
+                if let Some(src) = src {
+                    host.heard.insert(src, Instant::now());
+                    actor.on_msg(id, &mut state, src, msg, &mut out);
+                }
                 continue;
             }
         };
         host.timers.remove(&timer);
         if timer == Timer::Round {
             actor = host.actor();
+            let orders = shared.current().next_steps(id, actor.observed()).orders;
+            orders.into_iter().for_each(|order| node.carry_out(order));
         }
         actor.on_timeout(id, &mut state, &timer, &mut out);
     }
@@ -96,27 +112,61 @@ struct Host<'a, P: Operate> {
     /// The actor's messages to itself.
     own: VecDeque<Msg>,
     rounds: usize,
+    /// When each listed node was last heard, or else first listed.
+    heard: BTreeMap<Id, Instant>,
 }
 
-impl<P: Operate> Host<'_, P> {
+impl<'a, P: Operate> Host<'a, P> {
+    fn new(node: &'a Context<P>) -> Self {
+        Host {
+            node,
+            timers: BTreeMap::new(),
+            own: VecDeque::new(),
+            rounds: 0,
+            heard: BTreeMap::new(),
+        }
+    }
+
     /// Builds the actor for the next round.
     fn actor(&mut self) -> Actor {
         let members = &self.node.members;
         let metadata = members.metadata.current();
-        let named = metadata.zones.keys().chain(&metadata.voters.nodes).copied();
+        let operations = &metadata.operations;
+        let named = metadata.zones.keys().chain(&metadata.voters.nodes);
+        let named = named.chain(operations.views.values().flat_map(|it| &it.coordinators)).copied();
+        let named = named.chain(operations.running.iter().flat_map(|it| it.goal.nodes()));
         let removed = self.node.with_roster(|cluster| {
             named.filter(|id| cluster.has_forgotten_coordinator(*id)).collect()
         });
+        let nodes = members.listed_zones();
+        let listed = Vec::from_iter(nodes.keys().copied());
+        let silent = self.silent(&listed);
         let observed = Observed {
-            nodes: members.listed_zones(),
+            nodes,
             removed,
             cluster_mode: members.file_has_cluster_mode(),
             coordinators: self.coordinators().unwrap_or_default(),
+            group: self.node.group(silent.clone()),
+            silent,
             commands: members.metadata.requests(),
         };
         self.rounds += 1;
-        let peer = observed.nodes.keys().nth(self.rounds % observed.nodes.len().max(1)).copied();
-        Actor::new(observed, peer)
+        let in_turn = Vec::from_iter(listed.get(self.rounds % listed.len().max(1)).copied());
+        let is_sealed = self.node.with_roster(|cluster| cluster.sealed);
+        Actor::new(observed, if is_sealed { in_turn } else { listed })
+    }
+
+    /// Returns the listed nodes that do not answer. An unencrypted cluster has no handshakes that
+    /// would tell, so there each node asks all others in each round.
+    fn silent(&mut self, listed: &[Id]) -> BTreeSet<Id> {
+        self.heard.retain(|node, _| listed.contains(node));
+        self.heard.insert(self.node.node.coordinator_actor(), Instant::now());
+        let answering = self.node.answering();
+        let is_silent = |node: &Id| match &answering {
+            Some(answering) => !answering.contains(node),
+            None => self.heard.entry(*node).or_insert_with(Instant::now).elapsed() > SILENCE,
+        };
+        listed.iter().copied().filter(is_silent).collect()
     }
 
     /// Returns the nodes that are to be the voters, unless the node has only a placeholder view.

@@ -18,7 +18,9 @@ use chainring_commands::Level;
 use chainring_commands::limits::Limits;
 use chainring_commands::shard_map::Base;
 use chainring_model::front::delivery::Member;
+use chainring_model::internal::metadata::Group;
 use futures_util::future::BoxFuture;
+use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -57,6 +59,11 @@ pub(crate) trait Backend: Send + Sync {
     /// See [`Service::deadline`](super::Service::deadline).
     fn deadline(&self) -> Duration {
         super::DEADLINE
+    }
+
+    /// Returns what the node knows of its own chain or ring, if that has all these nodes.
+    fn group_with(&self, _nodes: &BTreeSet<Id>) -> Option<Group> {
+        None
     }
 
     /// Returns the round trip to the farthest node.

@@ -22,6 +22,7 @@ pub(super) mod info;
 mod keys;
 mod module;
 mod monitor;
+mod operations;
 mod ping;
 mod pubsub;
 mod quit;

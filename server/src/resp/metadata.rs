@@ -5,6 +5,7 @@ use super::client::Client;
 use crate::mutex::lock;
 use chainring_model::internal::metadata::{Metadata, Request};
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
@@ -22,6 +23,7 @@ pub(crate) struct SharedMetadata {
     /// Each request belongs to the command that waits for it.
     requests: Mutex<Vec<Weak<Request>>>,
     submitted: Notify,
+    reaches_voters: AtomicBool,
     /// The connections of restores by their numbers, each with its restore's id.
     restoring: Mutex<BTreeMap<u64, (u64, Weak<Client>)>>,
 }
@@ -33,6 +35,7 @@ impl SharedMetadata {
             current: watch::Sender::new(saved.into()),
             requests: Mutex::default(),
             submitted: Notify::new(),
+            reaches_voters: AtomicBool::new(false),
             restoring: Mutex::default(),
         }
     }
@@ -59,6 +62,16 @@ impl SharedMetadata {
         self.current.send_replace(metadata.clone().into());
     }
 
+    /// Returns whether most voters answered in the actor's last round. A request that is not
+    /// submitted without them is certain to have no effect.
+    pub fn reaches_voters(&self) -> bool {
+        self.reaches_voters.load(Relaxed)
+    }
+
+    pub fn set_reaches_voters(&self, reaches_voters: bool) {
+        self.reaches_voters.store(reaches_voters, Relaxed);
+    }
+
     /// Lists the requests that commands wait for.
     pub fn requests(&self) -> Vec<Request> {
         lock(&self.requests).iter().filter_map(Weak::upgrade).map(|it| (*it).clone()).collect()
@@ -70,7 +83,7 @@ impl SharedMetadata {
     }
 
     /// Submits a request, and returns the first version in which it is done or refused.
-    pub(super) async fn submit(&self, request: Request) -> Option<Arc<Metadata>> {
+    pub async fn submit(&self, request: Request) -> Option<Arc<Metadata>> {
         let request = Arc::new(request);
         {
             let mut requests = lock(&self.requests);

@@ -47,6 +47,9 @@ pub struct NodeHealth {
     pub slow_members: BTreeSet<u32>,
     /// The progress of a move of keys, if it is the head of their chain.
     pub moving: Option<String>,
+    /// The commands of operators that the cluster is carrying out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub operations: Vec<String>,
     /// Its zone, if it has one.
     pub zone: Option<String>,
     /// The other nodes that it knows to have been told to leave, or to have been force-removed from

@@ -44,8 +44,8 @@ fn the_plans_of_the_repository_pass() {
     for plan in plans {
         let scratch = Scratch::new("plans");
         let run = Run::of_success(search(&scratch).args(["--seeds", &seed(), "--plan"]).arg(&plan));
-        // A command that is paused while another one does its work has to fail.
-        let paused = fs::read_to_string(&plan).unwrap().matches("; pause after").count();
+        // A restore that is paused while another one does its work has to fail.
+        let paused = fs::read_to_string(&plan).unwrap().matches(".toml ; pause after").count();
         let failed = run.output.matches(": exit 1").count();
         let is_whole = !run.output.contains("skipped") && failed == paused;
         assert!(is_whole, "{}\n{}", plan.display(), run.output);

@@ -4,32 +4,59 @@
 //! Time in which the source chain is down counts toward `--watch`, so a check should be repeated
 //! after an outage.
 
-use crate::cli::common::chains::{self, command};
-use crate::cli::common::moves::Move;
+use crate::cli::common::chains::{self, Refusal, command};
+use crate::cli::common::moves;
 use crate::cli::common::pages::{PATIENCE, ask};
 use crate::cli::common::plural::count;
 use crate::cli::common::way;
 use chainring::config::Cluster;
+use chainring_commands::internal::task::{Sources, Wish};
 use chainring_commands::limits::DATABASES;
-use chainring_commands::shard_map::ShardMap;
+use chainring_commands::shard_map::{Selection, ShardMap};
 use redis::RedisError;
 use std::collections::BTreeMap;
 
+/// Checks the move of each selection from each chain in a task of its own, and so counts the
+/// commands of each.
+pub(super) fn run(cluster: &Cluster, wish: &Wish) -> Result<(), String> {
+    for keys in &wish.keys {
+        let map = chains::status(cluster).map_err(Refusal::why)?.1.map;
+        let mut sources = map.owners(keys);
+        sources.remove(&wish.target);
+        if sources.is_empty() {
+            say!("Chain {} has {keys} already.", wish.target + 1);
+        }
+        sources.into_iter().try_for_each(|source| check(cluster, wish, (keys, source), &map))?;
+    }
+    Ok(())
+}
+
 /// Checks one move. `map` says where the keys are now.
-pub(super) fn run(cluster: &Cluster, it: &Move, map: &ShardMap) -> Result<(), String> {
+fn check(
+    cluster: &Cluster,
+    wish: &Wish,
+    (keys, source): (&Selection, u32),
+    map: &ShardMap,
+) -> Result<(), String> {
     let before = checked_commands(cluster);
-    it.judge(&it.run(cluster)?)?;
+    let one = Wish { keys: vec![keys.clone()], sources: Sources::One(source), ..wish.clone() };
+    let mut is_checked = false;
+    moves::run(cluster, &one, |_| is_checked = true)?;
+    if !is_checked {
+        return Err(format!("another move has taken {keys} from chain {}", source + 1));
+    }
     let since = |(node, now): (u32, u64)| now.saturating_sub(*before.get(&node).unwrap_or(&now));
     let commands: u64 = checked_commands(cluster).into_iter().map(since).sum();
-    let (keys, source) = (&it.keys, it.source + 1);
-    match count_keys(cluster, it, map) {
+    let found = count_keys(cluster, (keys, source), map);
+    let source = source + 1;
+    match found {
         Ok(0) => show!("warning: chain {source} has none of {keys}: check the spelling.\n"),
         Ok(found) => say!("Chain {source} has {} that would move.", count(found, "key", "keys")),
         Err(why) => show!("warning: the keys could not be counted: {why}.\n"),
     }
     say!(
         "In {} s, about {} used {keys}, and a move would split none.",
-        it.watch.as_secs(),
+        wish.watch_ms / 1000,
         count(commands, "command", "commands")
     );
     if commands == 0 {
@@ -50,19 +77,23 @@ fn checked_commands(cluster: &Cluster) -> BTreeMap<u32, u64> {
     counts.collect()
 }
 
-fn count_keys(cluster: &Cluster, it: &Move, map: &ShardMap) -> Result<u64, String> {
+fn count_keys(
+    cluster: &Cluster,
+    (moving, source): (&Selection, u32),
+    map: &ShardMap,
+) -> Result<u64, String> {
     let explain = |error: RedisError| way::explain_read(&error);
     let mut connection = way::connect_to_any(cluster, PATIENCE)?;
-    let escaped = it.keys.prefix.iter().flat_map(|byte| [b'\\', *byte]);
+    let escaped = moving.prefix.iter().flat_map(|byte| [b'\\', *byte]);
     let pattern: Vec<u8> = escaped.chain([b'*']).collect();
     let mut found = 0;
-    for db in (0..DATABASES).filter(|db| it.keys.has_some_of(*db)) {
+    for db in (0..DATABASES).filter(|db| moving.has_some_of(*db)) {
         redis::cmd("SELECT").arg(db).exec(&mut connection).map_err(explain)?;
         let mut cursor = Some(0);
         while let Some(at) = cursor {
             let scan = redis::cmd("SCAN").arg((at, "MATCH", &pattern, "COUNT", 1000)).take();
             let (next, keys): (u64, Vec<Vec<u8>>) = ask(&mut connection, &scan).map_err(explain)?;
-            let moves = |key: &&Vec<u8>| it.keys.has(db, key) && map.place(db, key) == it.source;
+            let moves = |key: &&Vec<u8>| moving.has(db, key) && map.place(db, key) == source;
             found += keys.iter().filter(moves).count() as u64;
             cursor = (next != 0).then_some(next);
         }

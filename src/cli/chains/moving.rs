@@ -1,22 +1,22 @@
 //! `chainring chains move` and `cancel`.
 //!
 //! `chains move` with the same options as a running move waits for it, and reports its outcome.
-//! With keys of several chains it may be refused instead. `cancel` may still refer to a move that
-//! has ended, until the chains have cleaned up. To reverse a move, move the same keys back.
+//! `cancel` may still refer to a move that has ended, until the chains have cleaned up. To reverse
+//! a move, move the same keys back.
 
 use super::check;
 use crate::cli::common::chains::{self, Refusal, command};
-use crate::cli::common::moves::{Move, running, settle, status_of_order};
+use crate::cli::common::moves;
 use crate::cli::common::plural::count;
 use crate::cli::common::{Where, arguments};
 use chainring::config::Cluster;
+use chainring_commands::internal::task::{Done, MAX_SELECTIONS, Sources, Wish};
 use chainring_commands::limits::DATABASES;
 use chainring_commands::move_state::Mode;
 use chainring_commands::shard_map::{PREFIX_BYTES, SLOTS, Selection};
 use clap::{ArgGroup, Args};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
-use std::time::Duration;
 
 /// Which keys move, and where to.
 #[derive(Args, Debug)]
@@ -73,13 +73,19 @@ pub fn run(args: &MoveArgs) -> Result<(), String> {
     let ranges = if args.slots.is_empty() { &[Selection::ALL.slots] } else { &args.slots[..] };
     let selection =
         |slots: &(u16, u16)| Selection { db: args.db, prefix: prefix.into(), slots: *slots };
-    let mut selections = Vec::from_iter(ranges.iter().map(selection));
+    let selections = Vec::from_iter(ranges.iter().map(selection));
     let cluster = args.cluster.read()?;
     check_gateways(&cluster, args.to)?;
-    // A repeated command goes on with the range that it had reached.
-    let (_, status) = status_of_order(&cluster)?;
-    selections.sort_by_key(|keys| running(&status).is_none_or(|plan| plan.keys != *keys));
-    selections.into_iter().try_for_each(|keys| move_keys(args, &cluster, keys))?;
+    let (mode, usual) = match (args.check, args.force) {
+        (true, _) => (Mode::Check, 10),
+        (_, true) => (Mode::Force, 0),
+        _ => (Mode::Move, 3),
+    };
+    let watch_ms = args.watch.unwrap_or(usual).min(86_400) * 1000;
+    for keys in selections.chunks(MAX_SELECTIONS).map(<[_]>::to_vec) {
+        let wish = Wish { keys, sources: Sources::All, target: args.to - 1, mode, watch_ms };
+        if args.check { check::run(&cluster, &wish)? } else { move_keys(&cluster, &wish)? }
+    }
     if args.check {
         say!(
             "Nothing was moved. A check sees only what clients send meanwhile. After the move, \
@@ -90,64 +96,35 @@ pub fn run(args: &MoveArgs) -> Result<(), String> {
     Ok(())
 }
 
-fn move_keys(args: &MoveArgs, cluster: &Cluster, keys: Selection) -> Result<(), String> {
-    let (mode, usual) = match (args.check, args.force) {
-        (true, _) => (Mode::Check, 10),
-        (_, true) => (Mode::Force, 0),
-        _ => (Mode::Move, 3),
-    };
-    let target = args.to - 1;
-    let watch = Duration::from_secs(args.watch.unwrap_or(usual).min(86_400).into());
-    let (_, status) = status_of_order(cluster)?;
-    if let Some(plan) = running(&status).filter(|plan| (&plan.keys, plan.target) != (&keys, target))
-    {
-        return Err(format!(
-            "another move is running, of {} to chain {}: wait for it, or run `chainring chains \
-             cancel`",
-            plan.keys,
-            plan.target + 1
-        ));
-    }
-    let mut sources = status.map.owners(&keys);
-    sources.remove(&target);
-    if sources.is_empty() {
-        say!("Chain {} has {keys} already.", args.to);
-    }
-    for source in sources {
-        let it = Move { keys: keys.clone(), source, target, mode, watch };
-        match mode {
-            Mode::Check => check::run(cluster, &it, &status.map)?,
-            Mode::Move | Mode::Force => carry_out(cluster, &it)?,
-        }
-    }
-    settle(cluster)?;
-    if mode == Mode::Check {
-        return Ok(());
-    }
-    if status.is_cluster_mode && !status.map.owners(&Selection::ALL).contains(&target) {
+fn move_keys(cluster: &Cluster, wish: &Wish) -> Result<(), String> {
+    let to = wish.target + 1;
+    let (_, before) = chains::status(cluster).map_err(Refusal::why)?;
+    let mut unmoved = Vec::from_iter(wish.keys.iter().map(Some));
+    moves::run(cluster, wish, |done| {
+        say_moved(wish, done);
+        unmoved.get_mut(done.keys as usize).map(Option::take);
+    })?;
+    unmoved.iter().flatten().for_each(|keys| say!("Chain {to} has {keys} already."));
+    if before.is_cluster_mode && !before.map.owners(&Selection::ALL).contains(&wish.target) {
         say!(
-            "These are the first slots of chain {}. Running cluster clients must reconnect before \
-             they count, scan or flush keys, or they leave that chain out.",
-            args.to
+            "These are the first slots of chain {to}. Running cluster clients must reconnect before \
+             they count, scan or flush keys, or they leave that chain out."
         );
     }
-    let (_, status) = chains::status(cluster).map_err(Refusal::why)?;
-    match status.map.owners(&keys).into_iter().find(|owner| *owner != target) {
+    let (_, after) = chains::status(cluster).map_err(Refusal::why)?;
+    let mut owners = wish.keys.iter().flat_map(|keys| after.map.owners(keys));
+    match owners.find(|owner| *owner != wish.target) {
         Some(owner) => Err(format!("another move has taken some keys to chain {}", owner + 1)),
         None => Ok(()),
     }
 }
 
-/// Runs one move, and says how it went.
-pub(super) fn carry_out(cluster: &Cluster, it: &Move) -> Result<(), String> {
-    let (progress, keys, source) = (it.run(cluster)?, &it.keys, it.source + 1);
-    it.judge(&progress)?;
-    say!(
-        "Moved {keys} from chain {source} to chain {}: about {}.",
-        it.target + 1,
-        count(progress.found, "key", "keys")
-    );
-    Ok(())
+/// Reports one move of a task.
+pub(super) fn say_moved(wish: &Wish, Done { keys, source, found }: Done) {
+    if let Some(keys) = wish.keys.get(keys as usize) {
+        let found = count(found, "key", "keys");
+        say!("Moved {keys} from chain {} to chain {}: about {found}.", source + 1, wish.target + 1);
+    }
 }
 
 /// Refuses a move while a running node cannot reach all chains.

@@ -3,18 +3,21 @@
 //! A chain without keys need not be running. Requests that are still on their way to the emptied
 //! chain get 3 s to finish, and then fail.
 
-use super::moving::{carry_out, check_gateways};
+mod compat;
+
+use super::moving::{check_gateways, say_moved};
 use crate::cli::common::Where;
-use crate::cli::common::chains::{self, Refusal, command};
+use crate::cli::common::chains::{self, Refusal};
 use crate::cli::common::members::{Change, spread};
-use crate::cli::common::moves::{Move, is_down_and_empty, settle};
-use chainring::config::KEY_FILE;
-use chainring::internal::ClusterFile;
-use chainring_commands::move_state::{ChainsStatus, Mode, Status};
+use crate::cli::common::moves;
+use crate::cli::common::operations::Untaken;
+use chainring::config::{Cluster, KEY_FILE};
+use chainring::internal::replica_of_chain;
+use chainring_commands::internal::task::{self, Sources, Wish};
+use chainring_commands::move_state::Mode;
 use chainring_commands::shard_map::Selection;
 use clap::Args;
 use std::path::Path;
-use std::time::Duration;
 
 /// Which chain is removed.
 #[derive(Args, Debug)]
@@ -29,65 +32,52 @@ pub struct RemoveArgs {
     cluster: Where,
 }
 
-/// How long nodes get to learn the new map, and to finish the requests that they have sent by the
-/// old one.
-const DRAINING: Duration = Duration::from_secs(3);
-
-/// Empties the chain, closes it, and forgets its nodes.
+/// Has the cluster empty the chain, close it and forget its nodes. Then updates the cluster file.
 pub fn run(args: &RemoveArgs) -> Result<(), String> {
-    let (file, RemoveArgs { chain, to, .. }) = (&args.cluster.file(), args);
-    let cluster = &begin(file, *chain)?.0.cluster().clone();
-    // Another command may have removed the chain, and given its number to a new one.
-    let begin_again = || {
-        let (change, rest) = begin(file, *chain)?;
-        let is_same = change.cluster().nodes_of(*chain).any(|node| cluster.node(node.id).is_ok());
-        let replaced = || format!("chain {chain} stays, because it has other nodes by now");
-        is_same.then_some((change, rest)).ok_or_else(replaced)
-    };
+    let RemoveArgs { chain, to, .. } = *args;
+    let file = &args.cluster.file();
+    let cluster = &read(file, chain)?;
     if to == chain {
         return Err("--to has to name another chain".to_string());
     }
     let (_, status) = chains::status(cluster).map_err(Refusal::why)?;
-    if chains::healths(cluster).any(|health| health.awaited_chains.contains(chain)) {
-        return Err(format!(
-            "chain {chain} stays, because it may have keys that a recovered chain does not know \
-             of: start it, or run `{} recover --accept-loss` if it is lost",
-            crate::cli::me()
-        ));
+    if chains::healths(cluster).any(|health| health.awaited_chains.contains(&chain)) {
+        return Err(task::awaited(chain - 1));
     }
-    if status.map.active().contains(&(chain - 1)) {
-        check_gateways(cluster, *to)?;
+    let has_keys = status.map.active().contains(&(chain - 1));
+    if has_keys {
+        check_gateways(cluster, to)?;
+    }
+    let wish = Wish {
+        keys: vec![Selection::ALL],
+        sources: Sources::Removed { chain: chain - 1, replica: replica_of_chain(cluster, chain) },
+        target: if to < chain { to - 1 } else { 0 },
         // Keys that come together split no command.
-        let (keys, mode, watch) = (Selection::ALL, Mode::Force, Duration::ZERO);
-        carry_out(cluster, &Move { keys, source: chain - 1, target: to - 1, mode, watch })?;
-    }
-    let stays_open = needs_no_closing(&status, chain - 1);
-    if !stays_open {
-        settle(cluster)?;
-        // Ask again, since a chain may have been added during the move.
-        begin_again()?;
-        let (node, _) = chains::status(cluster).map_err(Refusal::why)?;
-        let closed = chains::ask::<()>(cluster, node, command("CLOSECHAIN").arg(chain));
-        closed.map_err(|refusal| format!("chain {chain} stays: {}", refusal.why()))?;
-        std::thread::sleep(DRAINING);
-    }
-    let (change, rest) = begin_again()?;
-    if stays_open && !needs_no_closing(&chains::status(cluster).map_err(Refusal::why)?.1, chain - 1)
-    {
-        return Err(format!("chain {chain} stays, because it has started: run this again"));
-    }
-    let told = change.commit_unchecked(&rest)?;
-    let nodes = Vec::from_iter(change.cluster().nodes_of(*chain).map(|node| node.id.to_string()));
+        mode: Mode::Force,
+        watch_ms: 0,
+    };
+    let stays = |why| format!("chain {chain} stays: {why}");
+    let told = match moves::submit(cluster, &wish) {
+        Ok(task) => {
+            moves::follow(cluster, &wish, task, |done| say_moved(&wish, done))?;
+            let change = Change::begin(file)?;
+            change.known.relay(&change.known.members)
+        }
+        Err(Untaken::NoMetadata) if !has_keys => {
+            compat::remove(file, cluster, chain).map_err(stays)?
+        }
+        Err(untaken) => return Err(stays(untaken.why())),
+    };
+    let nodes = Vec::from_iter(cluster.nodes_of(chain).map(|node| node.id.to_string()));
     say!("Chain {chain} is removed from {}.\n{}", file.display(), spread(told));
     say!("Its nodes ({}) stop, and their directories can be deleted.", nodes.join(", "));
     Ok(())
 }
 
-/// Asks the running nodes for their members. Returns the cluster file without the chain, if
-/// that is still the last one.
-fn begin(file: &Path, chain: u32) -> Result<(Change<'_>, ClusterFile), String> {
+/// Returns the cluster with the nodes that the running ones know, if the chain is its last.
+fn read(file: &Path, chain: u32) -> Result<Cluster, String> {
     let change = Change::begin(file)?;
-    let rest = change.file.without_chain(chain)?;
+    change.file.without_chain(chain)?;
     let mut others = change.cluster().nodes.iter().filter(|node| node.chain != chain);
     if !others.any(|node| change.known.answers(node.id)) {
         return Err(format!(
@@ -95,14 +85,5 @@ fn begin(file: &Path, chain: u32) -> Result<(Change<'_>, ClusterFile), String> {
              must run, and this needs their {KEY_FILE} and their UDP ports"
         ));
     }
-    Ok((change, rest))
-}
-
-/// Returns whether the last chain does not answer, and those that do agree that it has no keys and
-/// is getting none. A move to it cannot be ordered while it is down.
-fn needs_no_closing(status: &ChainsStatus, last: u32) -> bool {
-    let agrees = |it: &Status| {
-        it.orders.open.is_none() && it.ownership.plan().is_none() && it.ownership.map == status.map
-    };
-    is_down_and_empty(status, last) && status.chains.iter().flatten().all(agrees)
+    Ok(change.cluster().clone())
 }

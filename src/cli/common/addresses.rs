@@ -38,13 +38,12 @@ pub fn tuning(cluster: &Cluster) -> Tuning {
     known.fold(Tuning::default(), |tuning, (id, addresses)| tuning.with_addresses(id, addresses))
 }
 
-/// Reorders nodes so that their zones take turns. `taken` are nodes that count as earlier ones.
-pub fn alternate_zones(cluster: &Cluster, taken: &[u32], nodes: &mut [u32]) {
+/// Reorders nodes so that their zones take turns.
+pub fn alternate_zones(cluster: &Cluster, nodes: &mut [u32]) {
     let mut seen = BTreeMap::new();
-    let mut turn = |id: &u32| {
+    let turn = |id: &u32| {
         let earlier = seen.entry(cluster.node(*id).ok().and_then(zone)).or_insert(0);
         std::mem::replace(earlier, *earlier + 1)
     };
-    taken.iter().for_each(|id| _ = turn(id));
     nodes.sort_by_cached_key(turn);
 }

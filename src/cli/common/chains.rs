@@ -60,9 +60,9 @@ pub fn ask<T: FromRedisValue>(
         (Some(code @ ("ERR" | "BUSY" | "TRYAGAIN" | "UNKNOWN")), Some(why)) => {
             Refusal::Error(code.into(), why.into())
         }
-        (Some(code @ "NOPERM"), _) => {
-            let why = "this needs a user with the `admin` permission and no key patterns";
-            Refusal::Error(code.into(), why.into())
+        (Some(code @ "NOPERM"), Some(why)) => {
+            let needs = "This needs the `admin` permission, and for keys no key patterns";
+            Refusal::Error(code.into(), format!("{why}. {needs}"))
         }
         _ => match Failure::of(cluster, node, &error) {
             failure if failure.cause == Cause::Password => {
@@ -176,11 +176,12 @@ pub fn map(cluster: &Cluster, tuning: &Tuning) -> ShardMap {
 
 /// Returns what each node that answers says of its health.
 pub fn healths(cluster: &Cluster) -> impl Iterator<Item = NodeHealth> {
-    cluster.nodes.iter().filter_map(|node| {
+    let health = |node: &NodeConfig| {
         let status: String = ask(cluster, node, &command("STATUS")).ok()?;
         let mut status: serde_json::Value = serde_json::from_str(&status).ok()?;
         Some(serde_json::from_value(status["health"].take()).unwrap_or_default())
-    })
+    };
+    way::for_each(cluster, |_, node| health(node)).into_iter().flatten()
 }
 
 /// Returns the highest feature level that a running node uses.

@@ -8,7 +8,7 @@ use super::addresses;
 use super::file::{self, base_of};
 use chainring::address::Address;
 use chainring::config::{self, Cluster, KEY_FILE, KeysError, NodeConfig};
-use chainring::internal::ClusterFile;
+use chainring::internal::{ClusterFile, NOT_AGREED};
 use chainring::members::{Members, Remote};
 use chainring::status::NodeHealth;
 use chainring_commands::Level;
@@ -85,15 +85,16 @@ impl Known {
     /// took them.
     ///
     /// The node with the lowest number is asked first. So of two commands that give one number to
-    /// two nodes at the same time, one fails. If it keeps refusing a removal, it may be cut off,
-    /// and the others are asked.
+    /// two nodes at the same time, one fails. If it keeps refusing a removal, or lacks the
+    /// voters, it may be cut off, and the others are asked.
     fn tell(&self, members: &Members, has_removal: bool) -> Result<usize, String> {
         let Some(((id, first), others)) = self.answering.split_first() else { return Ok(0) };
         let start = Instant::now();
         while let Err(why) = first.tell(members) {
-            if has_removal && start.elapsed() < UNTIL_SILENT {
+            let may_pass = has_removal || why.contains(NOT_AGREED);
+            if may_pass && start.elapsed() < UNTIL_SILENT {
                 std::thread::sleep(GRACE);
-            } else if has_removal && others.iter().any(|(_, other)| other.tell(members).is_ok()) {
+            } else if may_pass && others.iter().any(|(_, other)| other.tell(members).is_ok()) {
                 break;
             } else {
                 return Err(format!("node {id} does not take the change: {why}"));
@@ -207,19 +208,6 @@ impl<'a> Change<'a> {
                 .to_string());
         }
         Ok(())
-    }
-
-    /// Commits a file that lacks a chain without keys. Its nodes run, and need no check. They exit
-    /// when they hear of it, so the first of the remaining nodes has to take it before.
-    pub fn commit_unchecked(&self, newer: &ClusterFile) -> Result<usize, String> {
-        let (members, _) = self.members_of(newer);
-        let remains = |(id, _): &&(u32, Remote)| newer.cluster().node(*id).is_ok();
-        if let Some((id, first)) = self.known.answering.iter().find(remains) {
-            let taken = first.relay(&members);
-            taken.map_err(|why| format!("node {id} does not take the change: {why}"))?;
-        }
-        let told = self.known.relay(&members);
-        file::save(self.path, newer).map(|()| told)
     }
 
     /// Returns the members of a newer file, and whether it forgets any node.

@@ -1,15 +1,15 @@
-//! Orders moves of keys between chains, and waits for them. The nodes do the work, so a move goes
-//! on if this program ends.
+//! Has a cluster move keys between chains, and waits for that. The nodes do the work, so it goes on
+//! if this program ends.
 
-use super::chains::{self, Refusal, command};
+use super::chains;
+use super::operations::{Submission, Submitted, UNKNOWN_REPLY, Untaken};
 use super::plural::count;
 use bytesize::ByteSize;
-use chainring::config::{Cluster, NodeConfig};
+use chainring::config::Cluster;
 use chainring::status::me;
-use chainring_commands::move_state::{
-    ChainsStatus, Mode, Outcome, Plan, Progress, Role, Split, Status,
-};
-use chainring_commands::shard_map::Selection;
+use chainring_commands::internal::task::{self, Done, Failure, Stage, Wish};
+use chainring_commands::move_state::{ChainsStatus, Outcome, Progress, Role, Split, Status};
+use chainring_model::internal::metadata::{self, Standing};
 use std::time::{Duration, Instant};
 
 /// The pause between two questions.
@@ -18,163 +18,108 @@ const POLL: Duration = Duration::from_millis(100);
 /// How long nodes may stay silent, or a chain not ready, before this program gives up.
 const PATIENCE: Duration = Duration::from_secs(60);
 
+/// How long nodes get to raise their feature level.
+const RISING: Duration = Duration::from_secs(5);
+
 /// The interval between two lines of progress.
 const PROGRESS: Duration = Duration::from_secs(2);
 
-/// A move of some keys from one chain, which are numbered from 0 here.
-pub struct Move {
-    pub keys: Selection,
-    pub source: u32,
-    pub target: u32,
-    pub mode: Mode,
-    pub watch: Duration,
-}
-
-impl Move {
-    /// Orders the move unless it is running, and waits until it has ended. Returns what its source
-    /// reports.
-    ///
-    /// # Errors
-    /// When it is refused, or its end is not known.
-    pub fn run(&self, cluster: &Cluster) -> Result<Progress, String> {
-        let number = self.order(cluster)?;
-        let mut shown = Instant::now();
-        let mut is_closed = false;
-        let ended = wait(cluster, |status| {
-            let was_closed = is_closed;
-            is_closed = of_chain(status, 0).is_some()
-                && ordered(status).is_none_or(|plan| plan.number() != number);
-            // While this program was paused, the source may have been removed, or added anew.
-            let Some(answer) = status.chains.get(self.source as usize) else {
-                return was_closed.then_some(None);
-            };
-            let source = answer.as_ref()?;
-            if shown.elapsed() > PROGRESS {
-                shown = Instant::now();
-                progress(status).iter().for_each(|line| show!("{line}\n"));
+/// Begins a task, or joins the running one if that has the same wish.
+pub fn submit<'a>(cluster: &'a Cluster, wish: &Wish) -> Result<Submitted<'a>, Untaken> {
+    // Serializing numbers and lists cannot fail.
+    let wish = serde_json::to_string(wish).unwrap_or_default();
+    let mut submission = Submission::new(cluster, "BEGINTASK", &[wish]);
+    let nodes = Vec::from_iter(&cluster.nodes);
+    let began = Instant::now();
+    loop {
+        match submission.send(&nodes, PROGRESS) {
+            Err(Untaken::NoMetadata) if began.elapsed() < RISING => std::thread::sleep(POLL),
+            Err(Untaken::NotYet(_)) => {
+                show!("Waiting for chain 1, whose coordinators do not answer.\n");
+                return submission.send(&nodes, PATIENCE);
             }
-            if source.ownership.has_left(number) {
-                return Some(Some(source.clone()));
-            }
-            (was_closed && !source.ownership.is_in(number)).then_some(None)
-        })?;
-        // A source that takes its keys back uses the next number.
-        let is_own = |it: &Status| {
-            it.ownership.last <= number || it.progress.outcome == Some(Outcome::Refused)
-        };
-        let followed = || format!("another change has followed this move: see `{} chains`", me());
-        ended.filter(is_own).map(|it| it.progress).ok_or_else(followed)
-    }
-
-    /// Says whether a plan does all that this move would do.
-    fn is(&self, plan: &Plan) -> bool {
-        (&plan.keys, plan.source, plan.target, plan.mode)
-            == (&self.keys, self.source, self.target, self.mode)
-            && Duration::from_millis(plan.watch_ms.into()) >= self.watch
-    }
-
-    /// Returns the number of the move.
-    fn order(&self, cluster: &Cluster) -> Result<u32, String> {
-        let Selection { db, prefix, slots } = &self.keys;
-        let mode = match self.mode {
-            Mode::Check => "CHECK",
-            Mode::Move => "SAFE",
-            Mode::Force => "FORCE",
-        };
-        let mut order = command("MOVE");
-        order
-            .arg(self.source + 1)
-            .arg(self.target + 1)
-            .arg(db.map_or(-1, i32::from))
-            .arg(&prefix[..]);
-        order.arg(slots.0).arg(slots.1).arg(mode).arg(self.watch.as_millis() as u64);
-        let (mut began, mut is_sent, mut earlier) = (Instant::now(), false, None);
-        loop {
-            let (node, status) = status_of_order(cluster)?;
-            let open = ordered(&status);
-            let ended = open.filter(|plan| has_ended(&status, plan));
-            // A move that had ended at the first look counts only if it has moved the keys.
-            let in_vain = ended.filter(|plan| plan.after != status.map).map(Plan::number);
-            let earlier = *earlier.get_or_insert(in_vain);
-            if let Some(plan) = open.filter(|it| self.is(it) && Some(it.number()) != earlier) {
-                return Ok(plan.number());
-            }
-            let mut chains = status.chains.iter().flatten();
-            if chains.any(|it| matches!(it.ownership.role, Role::Erasing(_))) {
-                began = Instant::now();
-            }
-            match chains::ask(cluster, node, &order) {
-                Ok(number) => return Ok(number),
-                Err(refusal) if began.elapsed() > PATIENCE => return Err(refusal.why()),
-                Err(Refusal::Error(code, _)) if code == "BUSY" && (is_sent || ended.is_some()) => {}
-                Err(Refusal::Error(code, _)) if code == "TRYAGAIN" => {}
-                Err(Refusal::Error(code, _)) if code == "UNKNOWN" => is_sent = true,
-                Err(Refusal::Silent(_)) => is_sent = true,
-                Err(refusal) => return Err(refusal.why()),
-            }
-            std::thread::sleep(POLL);
+            sent => return sent,
         }
     }
-
-    /// Says whether a move that has ended did what was asked.
-    ///
-    /// # Errors
-    /// Why it did not.
-    pub fn judge(&self, progress: &Progress) -> Result<(), String> {
-        let (source, target) = (self.source + 1, self.target + 1);
-        let why = match progress.outcome {
-            Some(Outcome::Moved) => return Ok(()),
-            Some(Outcome::Checked) if progress.splits == 0 => return Ok(()),
-            Some(Outcome::Checked | Outcome::Split) => {
-                let line = |Split { command, stays, moves }: &Split| {
-                    format!(
-                        "\n  {command} needs {stays} in chain {source}, and {moves} in chain \
-                         {target}"
-                    )
-                };
-                format!(
-                    "{} would have failed with CROSSSLOT after this move, such as:{}\nName keys \
-                     that include both sides, or pass --force",
-                    count(progress.splits, "command", "commands"),
-                    String::from_iter(progress.examples.iter().map(line))
-                )
-            }
-            Some(Outcome::Cancelled) => "the move was cancelled".to_string(),
-            Some(Outcome::Backlog) => {
-                "clients wrote faster than the move copied: try again when they write less"
-                    .to_string()
-            }
-            Some(Outcome::NoSpace) => format!("chain {target} has no disk space or memory left"),
-            Some(Outcome::Refused) | None => {
-                "one of the chains has begun an import, or was recovered by force".to_string()
-            }
-        };
-        Err(format!("the keys stay in chain {source}: {why}"))
-    }
 }
 
-/// Works like [`chains::status`], but waits for the chains that know whether a move is running: the
-/// first, which keeps the order, and that move's source.
+/// Waits until a task has ended, and passes each of its moves to `report`.
 ///
 /// # Errors
-/// When no node answers, or one of those chains stays silent.
-pub fn status_of_order(cluster: &Cluster) -> Result<(&NodeConfig, ChainsStatus), String> {
-    let (began, mut shown) = (Instant::now(), None);
-    loop {
-        let (node, status) = chains::status(cluster).map_err(Refusal::why)?;
-        let needed = ordered(&status).map_or(0, |plan| plan.source);
-        if !status.can_move || of_chain(&status, needed).is_some() {
-            return Ok((node, status));
+/// When it has failed, or its end is not known.
+pub fn follow(
+    cluster: &Cluster,
+    wish: &Wish,
+    mut task: Submitted<'_>,
+    mut report: impl FnMut(Done),
+) -> Result<(), String> {
+    let mut shown = Instant::now();
+    let mut reported = 0;
+    let mut look = |status: &ChainsStatus| -> Result<Option<()>, String> {
+        let (bytes, has_ended) = match task.standing()? {
+            None => return Ok(None),
+            Some(Standing::Task(bytes)) => (bytes, false),
+            Some(Standing::Ended(metadata::Outcome::Task(bytes))) => (bytes, true),
+            Some(Standing::Ended(metadata::Outcome::Busy)) => {
+                return Err(format!(
+                    "another move is running, or the removal of a chain, which `{me} status` \
+                     shows: wait for it, or run `{me} chains cancel`",
+                    me = me()
+                ));
+            }
+            Some(_) => return Err(UNKNOWN_REPLY.into()),
+        };
+        let task::Progress { done, stage } = task::Progress::decode(&bytes).ok_or(UNKNOWN_REPLY)?;
+        done.iter().skip(reported).copied().for_each(&mut report);
+        reported = done.len();
+        if let Stage::Failed(failure) = stage {
+            return Err(explain(wish, failure));
         }
-        let chain = needed + 1;
-        if began.elapsed() > PATIENCE {
-            return Err(format!("chain {chain} does not answer: see `{} status`", me()));
+        if shown.elapsed() > PROGRESS {
+            shown = Instant::now();
+            progress(status).iter().for_each(|line| show!("{line}\n"));
         }
-        if shown.replace(chain) != Some(chain) {
-            show!("Waiting for chain {chain}, which does not answer.\n");
+        Ok(has_ended.then_some(()))
+    };
+    wait(cluster, |status| look(status).transpose())?
+}
+
+/// Submits a task, and [follows](follow) it.
+pub fn run(cluster: &Cluster, wish: &Wish, report: impl FnMut(Done)) -> Result<(), String> {
+    follow(cluster, wish, submit(cluster, wish).map_err(Untaken::why)?, report)
+}
+
+fn explain(wish: &Wish, failure: Failure) -> String {
+    let (source, progress) = match failure {
+        Failure::Cancelled => return "the move was cancelled".to_string(),
+        Failure::Refused(why) => return why,
+        Failure::Move(source, progress) => (source + 1, progress),
+    };
+    let target = wish.target + 1;
+    let why = match progress.outcome {
+        Some(Outcome::Checked | Outcome::Split) => {
+            let line = |Split { command, stays, moves }: &Split| {
+                format!(
+                    "\n  {command} needs {stays} in chain {source}, and {moves} in chain {target}"
+                )
+            };
+            format!(
+                "{} would have failed with CROSSSLOT after this move, such as:{}\nName keys that \
+                 include both sides, or pass --force",
+                count(progress.splits, "command", "commands"),
+                String::from_iter(progress.examples.iter().map(line))
+            )
         }
-        std::thread::sleep(POLL);
-    }
+        Some(Outcome::Cancelled) => "the move was cancelled".to_string(),
+        Some(Outcome::Backlog) => {
+            "clients wrote faster than the move copied: try again when they write less".to_string()
+        }
+        Some(Outcome::NoSpace) => format!("chain {target} has no disk space or memory left"),
+        Some(Outcome::Moved | Outcome::Refused) | None => {
+            "one of the chains has begun an import, or was recovered by force".to_string()
+        }
+    };
+    format!("the keys stay in chain {source}: {why}")
 }
 
 /// Returns the status of a chain, numbered from 0, if it has answered.
@@ -187,20 +132,6 @@ pub fn of_chain(status: &ChainsStatus, chain: u32) -> Option<&Status> {
 pub fn is_down_and_empty(status: &ChainsStatus, chain: u32) -> bool {
     let active = status.map.active();
     of_chain(status, chain).is_none() && active.iter().all(|it| of_chain(status, *it).is_some())
-}
-
-/// Returns the move whose order is open. It stays open for a while after the move has ended.
-fn ordered(status: &ChainsStatus) -> Option<&Plan> {
-    of_chain(status, 0)?.orders.open.as_ref()
-}
-
-fn has_ended(status: &ChainsStatus, plan: &Plan) -> bool {
-    of_chain(status, plan.source).is_some_and(|it| it.ownership.has_left(plan.number()))
-}
-
-/// Returns the move that is ordered, unless it is known to have ended.
-pub fn running(status: &ChainsStatus) -> Option<&Plan> {
-    ordered(status).filter(|plan| !has_ended(status, plan))
 }
 
 /// Asks the nodes until `look` finds something.
@@ -228,7 +159,7 @@ pub fn wait<T>(
             None => heard = Instant::now(),
             Some(why) if heard.elapsed() > PATIENCE => {
                 return Err(format!(
-                    "{why}. A move goes on when it is back: see `{} chains`",
+                    "{why}. A move goes on when it is back, unless you run `{} chains cancel`",
                     me()
                 ));
             }
@@ -236,26 +167,6 @@ pub fn wait<T>(
         }
         std::thread::sleep(POLL);
     }
-}
-
-/// Waits until no move is running, each chain has erased what it has given away, and all have the
-/// newest map. A chain without keys need not answer.
-pub fn settle(cluster: &Cluster) -> Result<(), String> {
-    let mut shown = Instant::now();
-    wait(cluster, |status| {
-        if shown.elapsed() > PROGRESS {
-            shown = Instant::now();
-            progress(status).iter().for_each(|line| show!("{line}\n"));
-        }
-        let is_settled = |it: &Status| match it.ownership.role {
-            Role::Idle => it.ownership.map == status.map && it.orders.open.is_none(),
-            ref role => *role == Role::Closed,
-        };
-        let has_settled = |(chain, it): (u32, &Option<Status>)| {
-            it.as_ref().map_or_else(|| is_down_and_empty(status, chain), is_settled)
-        };
-        (0..).zip(&status.chains).all(has_settled).then_some(())
-    })
 }
 
 /// Describes what the chains are doing about a move, in a line for each.

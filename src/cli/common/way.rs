@@ -74,6 +74,21 @@ pub fn connect_to_any(cluster: &Cluster, patience: Duration) -> Result<Connectio
         .map_err(|error| format!("node {}: {}", node.id, Failure::of(cluster, node, &error).why))
 }
 
+/// Asks all nodes in parallel, passing each one's index in the file. So the replies are from about
+/// one moment, and dead nodes delay no others.
+pub fn for_each<T: Send>(
+    cluster: &Cluster,
+    ask: impl Fn(usize, &NodeConfig) -> T + Sync,
+) -> Vec<T> {
+    std::thread::scope(|scope| {
+        let ask = &ask;
+        let nodes = cluster.nodes.iter().enumerate();
+        let asking: Vec<_> = nodes.map(|(at, node)| scope.spawn(move || ask(at, node))).collect();
+        let answers = asking.into_iter().map(|asked| asked.join());
+        answers.map(|answer| answer.unwrap_or_else(|it| std::panic::resume_unwind(it))).collect()
+    })
+}
+
 /// Makes a connection's listings cover all chains, even in cluster mode. An earlier release has no
 /// such mode, and refuses the command.
 pub fn cover_all_chains(connection: &mut Connection) -> RedisResult<()> {

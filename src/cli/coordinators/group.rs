@@ -1,15 +1,16 @@
-//! Reads and changes the coordinators of a chain or of the ring.
+//! Reads the coordinators of a chain or of the ring.
 
 use crate::cli::common::failure::Cause;
 use crate::cli::common::way;
 use crate::cli::me;
 use crate::cli::status::{self, Chain, Coordinator, Report, RingReport};
 use chainring::config::{Cluster, NodeConfig, Protocol};
+use chainring_model::internal::metadata::{self, least_of_ring};
 use chainring_model::roster::may_recover;
 use serde_json::Value;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How often the nodes are asked while something is waited for.
 pub const AGAIN: Duration = Duration::from_millis(200);
@@ -26,8 +27,8 @@ pub struct Group<'a> {
     pub live: BTreeSet<u32>,
     /// The nodes that hold data in that view, and are not about to leave.
     pub members: BTreeSet<u32>,
-    /// The nodes that hold data in that view of a ring, and have asked to leave.
-    pub leaving: BTreeSet<u32>,
+    /// All this as a node would see it.
+    pub seen: metadata::Group,
 }
 
 impl<'a> Group<'a> {
@@ -59,6 +60,7 @@ impl<'a> Group<'a> {
     /// Reads the report of a chain.
     pub fn of_chain(cluster: &'a Cluster, chain: &Chain) -> Result<Self, String> {
         let live = chain.nodes.iter().filter(|it| it.unreachable.is_none());
+        let in_view = chain.nodes.iter().filter(|it| it.role.is_in_view());
         let group = Group {
             cluster,
             chain: chain.chain,
@@ -66,9 +68,15 @@ impl<'a> Group<'a> {
             coordinators: chain.coordinators.clone(),
             live: live.filter_map(|it| it.node).collect(),
             members: chain.members().filter_map(|it| it.node).collect(),
-            leaving: BTreeSet::new(),
+            seen: metadata::Group {
+                members: chain.members().map(|it| node_of(cluster, it.actor)).collect(),
+                in_view: in_view.map(|it| node_of(cluster, it.actor)).collect(),
+                least: chain.least_copies(cluster),
+                is_settled: true,
+                ..Default::default()
+            },
         };
-        group.if_any_answers()
+        group.completed()
     }
 
     /// Reads the report of the ring.
@@ -76,6 +84,9 @@ impl<'a> Group<'a> {
         let ids = |test: fn(&&status::NodeOfRing) -> bool| {
             ring.nodes.iter().filter(test).filter_map(|it| it.node).collect()
         };
+        let in_view = || ring.nodes.iter().filter(|it| it.is_in_view());
+        let next = in_view().filter(|it| !it.is_leaving() && !it.is_given_up());
+        let next = BTreeSet::from_iter(next.map(|it| node_of(cluster, it.actor)));
         let group = Group {
             cluster,
             chain: 1,
@@ -83,16 +94,32 @@ impl<'a> Group<'a> {
             coordinators: ring.coordinators.clone(),
             live: ids(|it| it.unreachable.is_none()),
             members: ids(|it| it.is_holder() && !it.is_leaving() && !it.wants_to_leave),
-            leaving: ids(|it| it.is_holder() && (it.is_leaving() || it.wants_to_leave)),
+            seen: metadata::Group {
+                least: least_of_ring(next.len(), ring.replicas.into(), ring.can_spare_one),
+                members: next,
+                in_view: in_view().map(|it| node_of(cluster, it.actor)).collect(),
+                is_settled: ring.stable,
+                ..Default::default()
+            },
         };
-        group.if_any_answers()
+        group.completed()
     }
 
-    fn if_any_answers(self) -> Result<Self, String> {
+    /// Fills in what is the same for a chain and a ring, unless no node answers.
+    fn completed(mut self) -> Result<Self, String> {
         if self.live.is_empty() {
             let name = self.cluster.name_of(self.chain);
             return Err(format!("no node of {name} answers: `{} status` shows why", me()));
         }
+        let coordinators = BTreeSet::from_iter(self.coordinator_ids());
+        let listed = self.cluster.nodes_of(self.chain).map(NodeConfig::coordinator_actor);
+        let all = listed.chain(self.seen.in_view.union(&coordinators).copied());
+        let is_live = |id: &Id| {
+            self.cluster.node_of_coordinator(*id).is_some_and(|it| self.live.contains(&it.id))
+        };
+        let silent = all.filter(|id| !is_live(id)).collect();
+        let Group { chain, epoch, .. } = self;
+        self.seen = metadata::Group { chain, epoch, coordinators, silent, ..self.seen };
         Ok(self)
     }
 
@@ -178,68 +205,6 @@ impl<'a> Group<'a> {
         self.coordinators.iter().map(|one| one.actor).collect()
     }
 
-    /// Asks for one change towards `wanted`, which takes effect only in this epoch. Coordinators
-    /// that do not answer go first, and that of the node `last` goes last.
-    pub fn step(&self, wanted: &BTreeSet<u32>, last: Option<u32>) -> Result<(), String> {
-        let mut next = self.current();
-        // The next change waits until the last one is known to those that decide it.
-        if next == *wanted || !self.has(&next) {
-            return Ok(());
-        }
-        next.extend(wanted.difference(&self.current()).next());
-        let surplus = self.coordinators.iter().filter(|one| !wanted.contains(&one.actor));
-        if let Some(one) = surplus.min_by_key(|one| (Some(one.node) == last, one.reachable)) {
-            next.remove(&one.actor);
-        }
-        self.order("COORDINATORS", &next)
-    }
-
-    /// Changes the coordinators one at a time, and waits until they know it. Other commands may
-    /// change the view too, so `choose` names the wanted actors for each view anew.
-    pub fn change(
-        mut self,
-        choose: impl Fn(&Self) -> Result<BTreeSet<u32>, String>,
-        patience: Duration,
-    ) -> Result<Self, String> {
-        let start = Instant::now();
-        loop {
-            let wanted = choose(&self)?;
-            if self.has(&wanted) {
-                return Ok(self);
-            }
-            let refused = self.step(&wanted, None).err();
-            std::thread::sleep(AGAIN);
-            let next = Group::look(self.cluster, self.chain)?;
-            let distance = |it: &Self, to| it.current().symmetric_difference(to).count();
-            let is_undone =
-                |to| next.epoch > self.epoch && distance(&next, to) > distance(&self, to);
-            let wanted_next = choose(&next)?;
-            if is_undone(&wanted) && is_undone(&wanted_next) {
-                return Err(format!(
-                    "another command is changing the coordinators, which are now {}. Run this one \
-                     again when that has finished",
-                    next.names()
-                ));
-            }
-            if start.elapsed() >= patience && !next.has(&wanted_next) {
-                return Err(next.unfinished(patience, refused));
-            }
-            self = next;
-        }
-    }
-
-    /// Explains that a change has taken too long. `refused` is why its last step was refused.
-    pub fn unfinished(&self, patience: Duration, refused: Option<String>) -> String {
-        format!(
-            "the coordinators are {} after {} s, and have not finished the change{}. Check `{} \
-             status`, and run this command again",
-            self.names(),
-            patience.as_secs(),
-            refused.map(|why| format!(" ({why})")).unwrap_or_default(),
-            me()
-        )
-    }
-
     /// Lists the coordinators for a message.
     pub fn names(&self) -> String {
         let mut all: Vec<_> = self.coordinators.iter().collect();
@@ -268,7 +233,8 @@ pub fn is_running(cluster: &Cluster, node: &NodeConfig) -> Result<bool, String> 
     Ok(cause.is_none_or(|cause| cause == Cause::Silent || cause.is_refusal()))
 }
 
-/// The largest odd number up to this one, or 0.
-pub fn odd(number: usize) -> usize {
-    number.saturating_sub(1 - number % 2)
+/// Returns the coordinator of a replica's node. A node that is not listed keeps the replica's id.
+fn node_of(cluster: &Cluster, replica: u32) -> Id {
+    let node = cluster.nodes.iter().find(|node| node.replica == replica);
+    node.map_or(Id::from(replica as usize), NodeConfig::coordinator_actor)
 }

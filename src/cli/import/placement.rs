@@ -1,19 +1,18 @@
 //! Gives a new cluster the placement of keys that a backup records, by moves of no keys.
 
-use crate::cli::common::chains::{self, Refusal};
 use crate::cli::common::file;
 use crate::cli::common::machines::on_this_machine;
-use crate::cli::common::moves::{Move, settle, wait};
+use crate::cli::common::moves::{self, wait};
 use crate::cli::common::newcomer::add_chain;
 use chainring::config::Cluster;
 use chainring::internal::ClusterFile;
 use chainring::local::ports::somewhere;
+use chainring_commands::internal::task::{Sources, Wish};
 use chainring_commands::move_state::Mode;
 use chainring_commands::shard_map::{Rule, Selection, ShardMap};
 use std::io::ErrorKind;
 use std::net::TcpListener;
 use std::path::Path;
-use std::time::Duration;
 
 /// Reads the file of a new cluster, and adds chains of three nodes until it has `count`. The result
 /// has no `cluster-mode`, which would keep prefixes from moving.
@@ -75,15 +74,10 @@ pub fn repeat(cluster: &Cluster, map: &ShardMap) -> Result<(), String> {
         );
         return Ok(());
     };
-    for Rule { keys, from, to } in &rules {
-        let (_, status) = chains::status(cluster).map_err(Refusal::why)?;
-        let is_source = |chain: &u32| chain != to && from.is_none_or(|from| from == *chain);
-        for source in status.map.owners(keys).into_iter().filter(is_source) {
-            let (keys, mode, watch) = (keys.clone(), Mode::Force, Duration::ZERO);
-            let it = Move { keys, source, target: *to, mode, watch };
-            it.judge(&it.run(cluster)?)?;
-        }
-        settle(cluster)?;
+    for Rule { keys, from, to } in rules.into_iter().filter(|rule| rule.from != Some(rule.to)) {
+        let sources = from.map_or(Sources::All, Sources::One);
+        let wish = Wish { keys: vec![keys], sources, target: to, mode: Mode::Force, watch_ms: 0 };
+        moves::run(cluster, &wish, drop)?;
     }
     Ok(())
 }

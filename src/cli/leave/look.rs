@@ -5,94 +5,84 @@ use crate::cli::common::plural::count;
 use crate::cli::coordinators::group::Group;
 use crate::cli::me;
 use crate::cli::status::{self, NodeOfRing, Report, RingReport};
-use chainring::config::{Cluster, NodeConfig};
+use chainring::config::{Cluster, NodeConfig, Protocol};
 
 /// The answers of all nodes to one request for their status.
 pub struct Look<'a> {
     pub group: Group<'a>,
     pub is_in_view: bool,
-    /// Why the node cannot be spared.
-    pub refusal: Option<String>,
-    /// Whether a ring cannot spare the node if the other changes and requests come first.
-    pub may_be_needed: bool,
+    /// Whether enough members seem to remain without the node. The cluster decides that.
+    pub is_spare: bool,
+    /// What to say if they do not.
+    pub refusal: String,
     /// What a ring's node waits for.
     pub waits: Option<String>,
 }
 
-/// Asks a chain. `has_told` says whether this command has told the node to leave.
-pub fn chain<'a>(
-    cluster: &'a Cluster,
-    node: &NodeConfig,
-    has_told: bool,
-) -> Result<Look<'a>, String> {
-    let report = Report::of(cluster, &status::ask_each(cluster)?);
-    let (chain, id, me) = (&report.chains[node.chain as usize - 1], node.id, me());
-    let own = chain.nodes.iter().find(|place| place.node == Some(id));
-    if !has_told && own.is_some_and(|it| it.replica.is_none()) {
-        return Err(format!(
-            "node {id} does not answer, and must be running to leave. If it is lost, run `{me} \
-             replace {id}` or `{me} forget {id}`"
-        ));
+impl<'a> Look<'a> {
+    /// Asks the nodes.
+    pub fn at(file: &Where, cluster: &'a Cluster, node: &NodeConfig) -> Result<Self, String> {
+        let id = node.id;
+        let (group, why, waits) = match cluster.protocol {
+            Protocol::Chain => {
+                let report = Report::of(cluster, &status::ask_all(file, cluster)?);
+                let group = Group::of_chain(cluster, &report.chains[node.chain as usize - 1])?;
+                let why = format!(
+                    "{} would have fewer running members than min-copies ({}), so",
+                    cluster.name_of(node.chain),
+                    group.seen.least
+                );
+                (group, why, None)
+            }
+            Protocol::Ring => {
+                let ring = RingReport::of(cluster, &status::ask_all(file, cluster)?);
+                (Group::of_ring(cluster, &ring)?, too_small(&ring), waits_for(&ring, id))
+            }
+        };
+        let own = node.coordinator_actor();
+        let seen = &group.seen;
+        Ok(Look {
+            is_in_view: seen.in_view.contains(&own),
+            is_spare: !seen.members.contains(&own) || seen.members.len() > seen.least,
+            refusal: format!("{why} node {id} stays. Add another node first (`{} join`)", me()),
+            waits,
+            group,
+        })
     }
-    let least = chain.least_copies(cluster);
-    let others = chain.members().filter(|it| it.node != Some(id) && it.replica.is_some());
-    let refusal = (others.count() < least && own.is_some_and(|it| it.role.is_member())).then(|| {
-        format!(
-            "{} would have fewer running members than min-copies ({least}), so node {id} stays. \
-             Add another node first (`{me} join`)",
-            cluster.name_of(node.chain)
-        )
-    });
-    let is_in_view = own.is_some_and(|it| it.role.is_in_view());
-    let group = Group::of_chain(cluster, chain)?;
-    Ok(Look { group, is_in_view, refusal, may_be_needed: false, waits: None })
+
+    /// Returns an error unless the node answers.
+    pub fn needs_node(&self, node: &NodeConfig) -> Result<(), String> {
+        let id = node.id;
+        let me = me();
+        if self.group.live.contains(&id) {
+            Ok(())
+        } else if self.group.cluster.protocol == Protocol::Ring && !self.is_in_view {
+            Err(format!(
+                "node {id} is not in the ring. It does not answer, so it could not be told to stay \
+                 outside: unless it has left before, it will join when it starts. `{me} forget \
+                 {id}` removes it from the cluster file"
+            ))
+        } else {
+            Err(format!(
+                "node {id} does not answer, and must be running to leave. If it is lost, run `{me} \
+                 replace {id}` or `{me} forget {id}`"
+            ))
+        }
+    }
 }
 
-/// Asks the ring.
-pub fn ring<'a>(
-    file: &Where,
-    cluster: &'a Cluster,
-    id: u32,
-    has_told: bool,
-) -> Result<Look<'a>, String> {
-    let ring = RingReport::of(cluster, &status::ask_all(file, cluster)?);
-    let (group, waits) = (Group::of_ring(cluster, &ring)?, waits_for(&ring, id));
-    if !has_told && waits.is_none() && !group.live.contains(&id) {
-        return Err(format!(
-            "node {id} is not in the ring. It does not answer, so it could not be told to stay \
-             outside: unless it has left before, it will join when it starts. `{} forget {id}` \
-             removes it from the cluster file",
-            me()
-        ));
-    }
-    let (refusal, may_be_needed) = (smallest(&ring, id), may_be_needed(&ring, id));
-    Ok(Look { group, is_in_view: waits.is_some(), refusal, may_be_needed, waits })
-}
-
-fn may_be_needed(ring: &RingReport, id: u32) -> bool {
-    let remains = |it: &&NodeOfRing| it.is_in_view() && !it.is_leaving() && !it.is_given_up();
-    let next: Vec<_> = ring.nodes.iter().filter(remains).collect();
-    let least = if next.len() >= ring.copies { ring.copies } else { 1 };
-    let others = next.iter().filter(|it| it.node != Some(id) && !it.wants_to_leave);
-    others.count() < least && next.iter().any(|it| it.node == Some(id))
-}
-
-/// Returns an error message if the ring is too small for this member to leave.
-fn smallest(ring: &RingReport, id: u32) -> Option<String> {
-    let members = ring.nodes.iter().filter(|place| place.is_holder());
-    let stays = |place: &NodeOfRing| place.node == Some(id) && !place.is_leaving();
-    if ring.can_spare_one || !members.clone().any(stays) {
-        return None;
-    }
-    let why = match members.count() {
-        1 => "no other node is in the ring".to_string(),
+/// Says why a ring cannot spare a member.
+fn too_small(ring: &RingReport) -> String {
+    match ring.nodes.iter().filter(|place| place.is_holder()).count() {
+        _ if ring.can_spare_one => {
+            "the ring cannot spare it once its other changes have finished, so".to_string()
+        }
+        1 => "no other node is in the ring:".to_string(),
         members => format!(
-            "the ring has {members} members and keeps {} copies of each key, so it cannot shrink",
+            "the ring has {members} members and keeps {} copies of each key, so it cannot shrink:",
             ring.copies
         ),
-    };
-    let me = me();
-    Some(format!("{why}: node {id} stays. Add another node first (`{me} join`)"))
+    }
 }
 
 /// What a node that leaves waits for; `None` when it has left.

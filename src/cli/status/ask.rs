@@ -38,20 +38,6 @@ pub fn probe<T: DeserializeOwned>(cluster: &Cluster, node: &NodeConfig) -> Probe
     })
 }
 
-/// Runs a probe for all nodes in parallel, passing each one's index in the file. So the replies are
-/// from about one moment, and dead nodes delay no others.
-pub fn probe_each<T: Send>(
-    cluster: &Cluster,
-    probe: impl Fn(usize, &NodeConfig) -> Probed<T> + Sync,
-) -> Vec<Probed<T>> {
-    std::thread::scope(|scope| {
-        let (nodes, probe) = (cluster.nodes.iter().enumerate(), &probe);
-        let asking: Vec<_> = nodes.map(|(at, node)| scope.spawn(move || probe(at, node))).collect();
-        let answers = asking.into_iter().map(|asked| asked.join());
-        answers.map(|answer| answer.unwrap_or_else(|it| std::panic::resume_unwind(it))).collect()
-    })
-}
-
 /// Fails if no node answered and one refused this program. The cluster's state is then unknown, not
 /// down.
 pub fn refusal<T>(cluster: &Cluster, replies: &[Probed<T>]) -> Result<(), Failure> {
@@ -68,7 +54,7 @@ pub fn refusal<T>(cluster: &Cluster, replies: &[Probed<T>]) -> Result<(), Failur
 
 /// Fetches every node's status. It fails if none answers and one refuses this program.
 pub fn ask_each<T: DeserializeOwned + Send>(cluster: &Cluster) -> Result<Vec<Answer<T>>, String> {
-    let replies = probe_each(cluster, |_, node| probe(cluster, node));
+    let replies = way::for_each(cluster, |_, node| probe(cluster, node));
     refusal(cluster, &replies).map_err(|failure| failure.why)?;
     Ok(replies.into_iter().map(|reply| reply.map_err(|failure| failure.why)).collect())
 }
@@ -94,7 +80,7 @@ pub fn answering(cluster: &Cluster) -> BTreeSet<Id> {
     let (start, mut reached) = (Instant::now(), cluster.clone());
     loop {
         let is_late = start.elapsed() >= UNTIL_SILENT;
-        let replies = probe_each(&reached, |_, node| probe::<Value>(cluster, node));
+        let replies = way::for_each(&reached, |_, node| probe::<Value>(cluster, node));
         let mut has_replied = replies.iter().map(Result::is_ok);
         reached.nodes.retain(|_| has_replied.next() == Some(true));
         let direct = reached.nodes.iter().flat_map(|it| [it.replica(), it.coordinator_actor()]);

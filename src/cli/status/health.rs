@@ -90,6 +90,11 @@ impl Health {
         self.0.values().filter_map(|said| said.health.moving.clone()).collect()
     }
 
+    /// Returns the commands that any node knows to be under way.
+    pub fn operations(&self) -> BTreeSet<&String> {
+        self.0.values().flat_map(|said| &said.health.operations).collect()
+    }
+
     /// Says whether a node is working on a long command.
     pub fn is_busy(&self, node: u32) -> bool {
         self.0.get(&node).is_some_and(|said| said.health.is_busy)

@@ -1,14 +1,14 @@
 //! Determines a cluster's status, and polls again if one sample is inconclusive.
 
 use super::absence::Absences;
-use super::ask::{Answer, Probed, probe, probe_each, refusal};
+use super::ask::{Answer, Probed, probe, refusal};
 use super::health::{Health, Reply};
 use super::report::Report;
 use super::ring::RingReport;
 use super::verdict::{SETTLES, State, Verdict};
 use super::words::nodes;
-use crate::cli::common::addresses;
 use crate::cli::common::failure::{Cause, Failure};
+use crate::cli::common::{addresses, way};
 use crate::cli::me;
 use chainring::config::{Cluster, NodeConfig, Protocol};
 use chainring::status::{NodeStatus, RingNodeStatus};
@@ -179,7 +179,7 @@ pub fn look(cluster: &Cluster, base: Option<&Path>, json: bool) -> Result<Look, 
 fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Result<Look, Failure> {
     let start = Instant::now();
     let mut replies: Vec<Probed<Reply<R::Status>>> =
-        probe_each(cluster, |_, node| probe(cluster, node));
+        way::for_each(cluster, |_, node| probe(cluster, node));
     let mut waited: Option<Waiting> = None;
     loop {
         refusal(cluster, &replies)?;
@@ -224,7 +224,7 @@ fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Res
         std::thread::sleep(AGAIN);
         // Do not retry nodes that timed out, or that would count another wrong password.
         let before: Vec<_> = replies.into_iter().map(Result::err).collect();
-        replies = probe_each(cluster, |at, node| match &before[at] {
+        replies = way::for_each(cluster, |at, node| match &before[at] {
             Some(failure) if !matches!(failure.cause, Cause::NotListening | Cause::Closed) => {
                 Err(failure.clone())
             }
@@ -268,6 +268,7 @@ impl<R: Display + Serialize> Said<R> {
             return serde_json::to_string_pretty(self).unwrap_or_default();
         }
         let mut lines = vec![self.verdict.to_string(), self.report.to_string().trim_end().into()];
+        lines.extend(self.health.operations().iter().map(|line| format!("  under way: {line}")));
         lines.extend(self.health.moves().iter().map(|line| format!("  {line}")));
         lines.extend(zones(cluster).map(|line| format!("  {line}")));
         lines.extend(self.health.links().iter().map(|line| format!("  {line}")));

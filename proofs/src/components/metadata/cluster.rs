@@ -65,7 +65,7 @@ impl Node {
     }
 
     fn actor(&self, id: usize) -> MetadataActor<Disk> {
-        MetadataActor::new(self.observed.clone(), Some(((id + 1) % NODES).into()))
+        MetadataActor::new(self.observed.clone(), vec![((id + 1) % NODES).into()])
     }
 }
 

@@ -38,6 +38,10 @@ impl Operate for ChainProtocol {
         node.registry.with_role(Role::Replica).any(|it| it.status().is_leaving)
     }
 
+    fn members_to_keep(node: &Context<Self>, view: &View) -> (Vec<Id>, usize) {
+        (view.chain.clone(), view.enough(node.members.copies(node.node.chain)).max(1))
+    }
+
     fn gone(node: &Context<Self>) -> BTreeSet<Id> {
         node.coordinator().into_iter().flat_map(|it| it.status().suspects).collect()
     }

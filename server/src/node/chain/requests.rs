@@ -3,6 +3,7 @@
 mod cluster_mode;
 mod recoveries;
 mod snapshot;
+mod task;
 
 use crate::config::NodeConfig;
 use crate::mutex::lock;
@@ -20,11 +21,13 @@ use chainring_commands::shard_map::Base;
 use chainring_commands::{Level, long_string_len, read_with};
 use chainring_model::busy::INTERVAL;
 use chainring_model::front::delivery::Member;
+use chainring_model::internal::metadata::Group;
 use chainring_model::kv::Table;
 use chainring_runtime::clock::{BootClock, Clock};
 use futures_util::future::BoxFuture;
 use recoveries::Recoveries;
-use std::collections::BTreeMap;
+use stateright::actor::Id;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{
     AtomicBool,
@@ -87,6 +90,7 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     tasks.spawn_boxed(announce_commits(node.clone(), executor.clone()));
     tasks.spawn_boxed(executor.clone().answer_census());
     tasks.spawn_boxed(executor.clone().watch_chains());
+    tasks.spawn_boxed(task::run(Arc::clone(context), executor.clone()));
     tasks.spawn_boxed(keep_shared_rows_equal(executor.clone()));
     let polled = executor.clone();
     tasks.spawn_boxed(async move {
@@ -181,8 +185,12 @@ impl Backend for Node {
         *lock(&self.context.findings.moving) = progress;
     }
 
-    fn out_of_contact(&self) -> std::collections::BTreeSet<u32> {
+    fn out_of_contact(&self) -> BTreeSet<u32> {
         self.context.reach().out_of_contact.clone()
+    }
+
+    fn group_with(&self, nodes: &BTreeSet<Id>) -> Option<Group> {
+        self.context.group_with(nodes)
     }
 
     fn level(&self) -> Level {

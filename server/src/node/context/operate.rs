@@ -49,6 +49,10 @@ pub(crate) trait Operate: Observe<View: Replicated> {
     /// Returns whether this node's replica was told to leave.
     fn is_leaving(node: &Context<Self>) -> bool;
 
+    /// Returns the replicas that hold data once a view's change is finished, and how many of them
+    /// must remain.
+    fn members_to_keep(node: &Context<Self>, view: &Self::View) -> (Vec<Id>, usize);
+
     /// Takes the replicas that an operator has force-removed since the last call, if nobody expects
     /// them back.
     fn take_given_up(_node: &Context<Self>) -> BTreeSet<Id> {

@@ -96,30 +96,67 @@ fn digest(greeting: &[u8]) -> Option<String> {
     codec::decode_message::<Settings>(greeting).ok()?.0.remove(DIGEST)
 }
 
-/// Handles node list requests from peers and the command-line tool, one at a time, until the node
-/// stops.
+/// Handles node list requests from peers and the command-line tool, until the node stops.
 pub(super) async fn answer(members: Arc<Membership>, transport: Arc<OnceLock<Transport>>) {
     let Some(transport) = transport.get() else { return };
     let (queue, mut requests) = mpsc::channel(QUEUE);
     transport.on_request(move |request| _ = queue.try_send(request));
-    while let Some(request) = requests.recv().await {
-        let Ok((question, _)) = codec::decode_message(request.bytes()) else { continue };
-        let answer = match question {
-            Question::Members(from) => {
-                let text = members.lock().known.to_text();
-                members.save().await; // peers rely on their store ids being saved
-                Answer::page(&text, from)
+    // One change at a time waits for the voters. The senders of others repeat them.
+    let mut agreeing = JoinSet::new();
+    loop {
+        let (request, answer) = tokio::select! {
+            Some(Ok(answered)) = agreeing.join_next() => answered,
+            Some(request) = requests.recv() => {
+                let Ok((question, _)) = codec::decode_message(request.bytes()) else { continue };
+                if let Some(list) = needs_agreement(&members, &question) {
+                    if agreeing.is_empty() {
+                        let members = Arc::clone(&members);
+                        agreeing.spawn(async move { (request, agree(&members, &list).await) });
+                    }
+                    continue;
+                }
+                (request, answer_alone(&members, question).await)
             }
-            Question::File(_) if members.lock().has_other_users => Answer::refused(
-                "its cluster file has a change that needs a restart: restart it, or copy the file",
-            ),
-            Question::File(from) => Answer::page(members.lock().applied.text(), from),
-            Question::Tell(text) => reply(&members, take(&members, &text, false)).await,
-            Question::Relay(text) => reply(&members, take(&members, &text, true)).await,
+            else => return,
         };
         if let Ok(bytes) = codec::encode(&answer) {
             transport.reply(&request, &bytes);
         }
+    }
+}
+
+/// Returns the list of a question that adds or removes nodes, if the cluster has to agree on that.
+fn needs_agreement(members: &Membership, question: &Question) -> Option<Members> {
+    let Question::Tell(text) = question else { return None };
+    Members::parse(text).ok().filter(|it| members.has_agreed_list() && members.has_other_nodes(it))
+}
+
+async fn agree(members: &Membership, received: &Members) -> Answer {
+    let checked = |_: &Members| {
+        check(members, received, false)?;
+        members.check_fit(received).map(|()| received.clone())
+    };
+    reply(members, members.agree(checked).await).await
+}
+
+async fn answer_alone(members: &Membership, question: Question) -> Answer {
+    let take = |text: &str, is_final| {
+        let received = Members::parse(text)?;
+        check(members, &received, is_final)?;
+        members.learn(&received)
+    };
+    match question {
+        Question::Members(from) => {
+            let text = members.lock().known.to_text();
+            members.save().await; // peers rely on their store ids being saved
+            Answer::page(&text, from)
+        }
+        Question::File(_) if members.lock().has_other_users => Answer::refused(
+            "its cluster file has a change that needs a restart: restart it, or copy the file",
+        ),
+        Question::File(from) => Answer::page(members.lock().applied.text(), from),
+        Question::Tell(text) => reply(members, take(&text, false)).await,
+        Question::Relay(text) => reply(members, take(&text, true)).await,
     }
 }
 
@@ -128,16 +165,16 @@ async fn reply(members: &Membership, taken: Result<(), String>) -> Answer {
     taken.map_or_else(|why| Answer::refused(&why), |()| Answer::Taken)
 }
 
-fn take(members: &Membership, text: &str, is_final: bool) -> Result<(), String> {
-    let received = Members::parse(text)?;
-    if let Some(id) = members.lock().known.conflict(&received) {
+/// Checks a list. With `is_final`, another node has accepted its moves and removals.
+fn check(members: &Membership, received: &Members, is_final: bool) -> Result<(), String> {
+    if let Some(id) = members.lock().known.conflict(received) {
         return Err(format!("the cluster has another node {id} already"));
     }
-    if !is_final {
-        if let Some(id) = members.lock().known.rival_move(&received) {
-            return Err(format!("node {id} has just been moved by another command: try again"));
-        }
-        members.check_removals(&received)?;
+    if is_final {
+        return Ok(());
     }
-    members.learn(&received)
+    if let Some(id) = members.lock().known.rival_move(received) {
+        return Err(format!("node {id} has just been moved by another command: try again"));
+    }
+    members.check_removals(received)
 }

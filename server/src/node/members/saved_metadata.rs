@@ -53,14 +53,22 @@ pub(crate) async fn save(dir: &Path, store: &MetadataStore) -> Result<(), String
 mod tests {
     use super::*;
     use chainring_model::coordinator::Ballot;
-    use chainring_model::internal::metadata::{Request, Voters, Zone};
+    use chainring_model::internal::metadata::{
+        Basis, Goal, List, Operation, Request, Stage, Update, Voters, Zone,
+    };
 
     const FIXTURE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/upgrade/metadata-1");
 
     fn sample() -> MetadataStore {
         let voters = Voters { epoch: 3, nodes: vec![9.into()] };
         let mut metadata = Metadata::founded(voters);
+        let basis = Basis { epoch: 4, coordinators: [9.into()].into(), change: None };
+        let leave = Operation { id: 5, chain: 1, goal: Goal::Leave(9.into()), stage: Stage::Told };
         for request in [
+            Request::List(List { version: metadata.version, text: "list".into() }),
+            Request::Operate(Update::Begin(leave, basis)),
+            Request::Operate(Update::BeginTask(6, vec![1, 2])),
+            Request::Operate(Update::BeginTask(7, vec![3])),
             Request::Zone(9.into(), Zone { name: Some("west".into()), moves: 2 }),
             Request::File(9.into(), true),
             Request::Remove(10.into()),

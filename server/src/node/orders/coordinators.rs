@@ -82,7 +82,7 @@ impl<P: Operate> Context<P> {
         actors.filter_map(|actor| actor.view()).max_by_key(View::epoch)
     }
 
-    fn request(&self, view: &P::View, wanted: BTreeSet<Id>) {
+    pub(super) fn request(&self, view: &P::View, wanted: BTreeSet<Id>) {
         let Some(report) = P::View::request(view.epoch(), wanted) else { return };
         for coordinator in view.coordinators() {
             self.tell(*coordinator, Msg::Report(report.clone()));

@@ -10,6 +10,7 @@ use crate::resp::{Executor, Lines, MembershipRequest, Unready};
 use crate::status::{NodeHealth, me};
 use chainring_commands::Level;
 use chainring_model::coordinator;
+use chainring_model::internal::metadata::least_of_ring;
 use chainring_model::ring::msg::Belong;
 use chainring_model::ring::place::is_majority;
 use chainring_model::ring::{Message, Report, View};
@@ -48,6 +49,12 @@ impl Operate for RingProtocol {
 
     fn is_leaving(node: &Context<Self>) -> bool {
         node.registry.with_role(Role::Replica).any(|it| it.status().is_leaving)
+    }
+
+    fn members_to_keep(_: &Context<Self>, view: &View) -> (Vec<Id>, usize) {
+        let members = Vec::from_iter(view.new.members());
+        let least = least_of_ring(members.len(), view.old.replicas.into(), view.can_spare_one());
+        (members, least)
     }
 
     fn take_given_up(node: &Context<Self>) -> BTreeSet<Id> {

@@ -18,12 +18,14 @@ use batches::gather;
 use chainring_commands::Level;
 use chainring_commands::limits::Limits;
 use chainring_commands::shard_map::Base;
+use chainring_model::internal::metadata::Group;
 use chainring_model::kv::Key;
 use chainring_model::ring::Message;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt};
 use groups::Groups;
-use std::collections::BTreeMap;
+use stateright::actor::Id;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -88,6 +90,10 @@ impl Backend for Node {
 
     fn metadata(&self) -> &crate::resp::SharedMetadata {
         &self.context.members.metadata
+    }
+
+    fn group_with(&self, nodes: &BTreeSet<Id>) -> Option<Group> {
+        self.context.group_with(nodes)
     }
 
     fn level(&self) -> Level {

@@ -5,10 +5,14 @@ use crate::golden::{Lines, variants};
 use chainring_model::clocks::Msg;
 use chainring_model::coordinator::{self, MsgOf};
 use chainring_model::extension::Extension;
-use chainring_model::internal::metadata::{Metadata, Request, Requests, Voters, Zone};
+use chainring_model::internal::metadata::{
+    Basis, Goal, List, Metadata, Operation, Outcome, Request, Requests, Stage, Step, Update,
+    Voters, Zone,
+};
 use chainring_model::kv::Value;
 use chainring_runtime::codec::encode;
 use serde::Serialize;
+use std::collections::BTreeSet;
 
 fn bytes(sample: &impl Serialize) -> Vec<u8> {
     encode(sample).expect("samples are short")
@@ -43,6 +47,34 @@ fn bytes_are_what_they_were() {
         Remove: Of::Remove(9.into());
         BeginRestore: Of::BeginRestore { id: 7, after: 300 };
         EndRestore: Of::EndRestore(7);
+        List: Of::List(List { version: 300, text: "text".into() });
+        Operate: Of::Operate(Update::CancelTask(7));
+    }
+    let nodes = || BTreeSet::from([9.into()]);
+    let basis = || Basis { epoch: 3, coordinators: nodes(), change: Some(nodes()) };
+    let leave = Operation { id: 7, chain: 2, goal: Goal::Leave(9.into()), stage: Stage::Told };
+    variants! { lines.add(bytes), Update as "metadata::Update",
+        Begin: Of::Begin(leave, basis());
+        Advance: Of::Advance(7, basis(), Step::End(Outcome::Needed));
+        BeginTask: Of::BeginTask(7, vec![1, 2]);
+        CancelTask: Of::CancelTask(7);
+        AdvanceTask: Of::AdvanceTask { id: 7, steps: 3, progress: vec![1], is_last: true };
+    }
+    variants! { lines.add(bytes), Goal as "metadata::Goal",
+        Leave: Of::Leave(9.into());
+        Stay: Of::Stay(9.into());
+        Coordinators: Of::Coordinators { wanted: nodes(), members: BTreeSet::new() };
+    }
+    variants! { lines.add(bytes), Outcome as "metadata::Outcome",
+        Done: Of::Done;
+        Joined: Of::Joined(7);
+        Replaced: Of::Replaced;
+        Needed: Of::Needed;
+        NoSuccessor: Of::NoSuccessor;
+        Unfit: Of::Unfit(9.into());
+        Removed: Of::Removed(9.into());
+        Busy: Of::Busy;
+        Task: Of::Task(vec![1]);
     }
     lines.assert_pinned("topics");
 }

@@ -2,6 +2,7 @@
 
 use super::backup::BACKUP;
 use super::chains::{ACCEPTLOSS, ALLCHAINS, CANCELMOVE, CHAINS, CLOSECHAIN, MOVE};
+use super::operations::{BEGINCHANGE, BEGINTASK, OUTCOME};
 use super::restore::{BEGINRESTORE, ENDRESTORE, LASTRESTORE, USERESTORE};
 use crate::resp::MembershipRequest;
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
@@ -34,6 +35,9 @@ pub(super) const CHAINRING: Command = Command {
         CLOSECHAIN,
         ALLCHAINS,
         ACCEPTLOSS,
+        BEGINCHANGE,
+        BEGINTASK,
+        OUTCOME,
         LASTRESTORE,
         BEGINRESTORE,
         USERESTORE,

@@ -7,13 +7,19 @@ use crate::resp::users::Rights;
 use crate::resp::words::{NOT_AN_INTEGER, SYNTAX};
 use crate::tasks::spawn_blocking;
 use chainring_commands::Reply;
+use chainring_commands::internal::task::{Progress, Stage};
 use chainring_commands::move_state::step::Step;
 use chainring_commands::move_state::{ChainsStatus, Mode, Outcome, Role, Status};
 use chainring_commands::mover::Wish;
 use chainring_commands::shard_map::{PREFIX_BYTES, Selection};
+use chainring_model::internal::metadata::{Metadata, Outcome as Ended, Request, Standing, Update};
+use futures_util::future::join;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
 
 /// A status names keys, so these commands need a user who may see all.
-const ROW: Command = Command {
+pub(super) const ROW: Command = Command {
     flags: Flags::new(ADMIN.words, Rights::ADMIN.and(Rights::EVERY_KEY)),
     group: "server",
     ..Command::NEW
@@ -74,7 +80,7 @@ pub(super) const CANCELMOVE: Command = Command {
     name: "CANCELMOVE",
     arity: 2,
     summary: "Cancels the running move, unless its source has given the keys up. Returns its \
-        number, or nil if there is none.",
+        number, 0 for a task between two moves, or nil if there is neither.",
     run: |call| {
         let executor = of_chains(call)?;
         Action::exclusive(|_, _| async move { cancel(&executor).await.unwrap_or(NO_ANSWER) })
@@ -86,7 +92,7 @@ pub(super) const CLOSECHAIN: Command = Command {
     name: "CLOSECHAIN",
     arity: 3,
     summary: "Makes a chain without keys refuse all further moves. `chainring chains remove` does \
-        this before it forgets the chain's nodes.",
+        the same before it forgets the chain's nodes.",
     arguments: &[Argument::new("chain", Kind::Integer)],
     run: |call| {
         let (executor, chain) = (of_chains(call)?, chain(call, 2)?);
@@ -128,10 +134,16 @@ pub(super) const ACCEPTLOSS: Command = Command {
     ..ROW
 };
 
+pub(super) const ONLY_SLOTS: Reply =
+    Reply::error("ERR in cluster mode only slots move: name no database or prefix");
+
+/// How long a cancelled task may take to end.
+const ENDING: Duration = Duration::from_secs(3);
+
 const NO_ANSWER: Reply =
     Reply::error("UNKNOWN a chain has not answered: see `chainring status`, and try again");
 
-fn of_chains(call: &Call<'_>) -> Result<Executor, Reply> {
+pub(super) fn of_chains(call: &Call<'_>) -> Result<Executor, Reply> {
     call.shared.mode.chains().cloned().ok_or(Reply::error("ERR this is no cluster of chains"))
 }
 
@@ -164,8 +176,11 @@ fn order(call: &mut Call<'_>) -> CommandResult {
         ));
     }
     if executor.slot_ranges().is_some() && !keys.is_of_slots() {
+        return Err(ONLY_SLOTS);
+    }
+    if executor.node().metadata().current().operations.task.is_some() {
         return Err(Reply::error(
-            "ERR in cluster mode only slots move: name no database or prefix",
+            "BUSY another move is running: wait for it, or run `chainring chains cancel`",
         ));
     }
     let wish = Wish { keys, source, target, mode, watch_ms: number(call, 9)? };
@@ -188,7 +203,37 @@ async fn place(executor: &Executor, wish: Wish) -> Option<Reply> {
     })
 }
 
+/// Cancels the task, so that it orders no further move, and the move that is running.
 async fn cancel(executor: &Executor) -> Option<Reply> {
+    let metadata = executor.node().metadata();
+    let Some(id) = metadata.current().operations.task.as_ref().map(|task| task.id) else {
+        return cancel_move(executor).await;
+    };
+    // The move itself needs only its source, and is cancelled even without the voters.
+    let cancel_task = timeout(ENDING, metadata.submit(Request::Operate(Update::CancelTask(id))));
+    let (_, reply) = join(cancel_task, cancel_move(executor)).await;
+    let mut versions = metadata.subscribe();
+    let has_ended = |it: &Arc<Metadata>| it.operations.task.as_ref().is_none_or(|it| it.id != id);
+    _ = timeout(ENDING, versions.wait_for(has_ended)).await;
+    let standing = metadata.current().operations.standing(id);
+    Some(match (reply?, standing) {
+        (Reply::Nil, Some(Standing::Ended(Ended::Task(progress)))) => {
+            match Progress::decode(&progress)?.stage {
+                Stage::Failed(_) => Reply::Integer(0),
+                _ => Reply::Nil,
+            }
+        }
+        (Reply::Nil, Some(Standing::Task(progress)))
+            if Progress::decode(&progress)?.stage == Stage::Closing =>
+        {
+            Reply::error("ERR the chain is being closed already: let its removal end")
+        }
+        (Reply::Nil, _) => return None,
+        (reply, _) => reply,
+    })
+}
+
+async fn cancel_move(executor: &Executor) -> Option<Reply> {
     let all = executor.statuses(0).await;
     let plan = all.iter().flatten().find_map(|it| it.orders.open.as_ref().or(it.ownership.plan()));
     let Some(plan) = plan else { return all.first()?.as_ref().map(|_| Reply::Nil) };

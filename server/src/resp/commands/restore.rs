@@ -71,7 +71,7 @@ pub(super) const ENDRESTORE: Command = Command {
 
 const REPLACED: Reply = Reply::error("BUSY another restore has begun since this one started");
 
-const NO_ANSWER: Reply =
+pub(super) const NO_ANSWER: Reply =
     Reply::error("UNKNOWN no majority of the coordinators has answered: see `chainring status`");
 
 fn begin(call: &mut Call<'_>) -> CommandResult {
@@ -92,15 +92,18 @@ fn begin(call: &mut Call<'_>) -> CommandResult {
 }
 
 /// Returns the node's executor, if the node has a version of the metadata.
-fn with_metadata(call: &Call<'_>) -> Result<Executor, Reply> {
+pub(super) fn with_metadata(call: &Call<'_>) -> Result<Executor, Reply> {
     let executor = call.shared.mode.executor().ok_or(NO_NODE)?;
-    if executor.node().metadata().current().version == 0 {
+    if !executor.level().has_metadata() {
         let why = "TRYAGAIN this needs feature level 4: upgrade and start all nodes";
         return Err(Reply::error(why));
+    }
+    if executor.node().metadata().current().version == 0 {
+        return Err(Reply::error("TRYAGAIN this node has not heard from the coordinators yet"));
     }
     Ok(executor.clone())
 }
 
-fn number(call: &Call<'_>, at: usize) -> Result<u64, Reply> {
+pub(super) fn number(call: &Call<'_>, at: usize) -> Result<u64, Reply> {
     u64::try_from(call.integer(at)?).map_err(|_| NOT_AN_INTEGER)
 }

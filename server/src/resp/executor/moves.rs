@@ -118,7 +118,7 @@ impl Executor {
     }
 
     /// Has a chain take a step. Returns `None` if the outcome is unknown.
-    pub(in crate::resp) async fn step(&self, chain: u32, step: &Step) -> Option<Report> {
+    pub(crate) async fn step(&self, chain: u32, step: &Step) -> Option<Report> {
         (chain < self.chains_in_use() && self.level().moves_keys()).then_some(())?;
         let (reads, item) = (step.is_read().then_some(Reads::Any), encoded(|run| run.step(step)));
         let options = RunOptions { reads, needs_route: true, ..RunOptions::default() };

@@ -52,10 +52,12 @@ impl Recoveries {
     /// Returns whether the cluster's feature level has moves. A new node has its peers' greetings
     /// before it has their views, but may take their level only later.
     fn may_have_moved_keys(&self) -> bool {
+        if self.node.level.in_use().moves_keys() {
+            return true;
+        }
         let greetings = self.node.transport.get().map(Transport::greetings).unwrap_or_default();
         let mut levels = greetings.values().filter_map(|greeting| Levels::of(greeting));
-        self.node.level.in_use().moves_keys()
-            || levels.any(|it| Level::new(it.in_use).is_none_or(Level::moves_keys))
+        levels.any(|it| Level::new(it.in_use).is_none_or(Level::moves_keys))
     }
 
     /// Uses all chains by the maps that they have.

@@ -1,0 +1,104 @@
+//! Adds and removes nodes by consensus, so that each such change is checked with all earlier ones.
+//!
+//! Below feature level 4 there is no metadata, and the node that checks a change decides alone.
+
+use super::{Membership, note};
+use crate::config::NodeConfig;
+use crate::members::{Members, NOT_AGREED};
+use chainring_model::internal::metadata::{List, Request};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long the voters may take. The node that has asked waits for 5 s.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// How often a change is checked, if other changes come first.
+const ATTEMPTS: usize = 8;
+
+impl Membership {
+    /// Returns whether changes of the list are agreed. An unencrypted cluster only has its file.
+    pub(super) fn has_agreed_list(&self) -> bool {
+        self.metadata.current().version > 0 && self.cluster().sealed
+    }
+
+    /// Returns whether a list adds a node to this one's, or removes one.
+    pub(super) fn has_other_nodes(&self, other: &Members) -> bool {
+        let known = &self.lock().known;
+        let mut merged = known.clone();
+        merged.merge(other);
+        !merged.replicas().eq(known.replicas())
+    }
+
+    /// Merges an agreed list into this node's. A failure becomes a warning.
+    pub fn learn_agreed(&self, list: &List) -> Result<(), String> {
+        if list.text.is_empty() {
+            return Ok(());
+        }
+        let learned = Members::parse(&list.text).and_then(|agreed| self.learn(&agreed));
+        learned.inspect_err(|why| {
+            let why = format!("it cannot take the nodes that the cluster has agreed on: {why}");
+            note(&mut self.lock().unlearned, Some(why));
+        })
+    }
+
+    /// Has the cluster agree on a change. `check` gets this node's list once that has all earlier
+    /// changes, and returns the entries to merge into it.
+    ///
+    /// # Errors
+    /// The refusal of `check`, or a sentence with [`NOT_AGREED`] if the voters do not answer.
+    pub(super) async fn agree(
+        &self,
+        check: impl Fn(&Members) -> Result<Members, String>,
+    ) -> Result<(), String> {
+        for _ in 0..ATTEMPTS {
+            let metadata = self.metadata.current();
+            self.learn_agreed(&metadata.list)?;
+            let known = self.lock().known.clone();
+            let mut changed = known.clone();
+            changed.merge(&check(&known)?);
+            if changed == known {
+                return Ok(());
+            }
+            if !self.metadata.reaches_voters() {
+                return Err(format!(
+                    "{NOT_AGREED}, because no majority of the coordinators of {} answers: start \
+                     them, or run `chainring recover` if they are lost for good",
+                    self.cluster().name_of(1)
+                ));
+            }
+            let list = List { version: metadata.list.version, text: changed.to_text() };
+            if !matches!(
+                timeout(PATIENCE, self.metadata.submit(Request::List(list))).await,
+                Ok(Some(_))
+            ) {
+                break;
+            }
+        }
+        Err(format!("{NOT_AGREED} yet, and it may still take effect: run the command again"))
+    }
+
+    /// Checks that this node could take a list.
+    pub(super) fn check_fit(&self, other: &Members) -> Result<(), String> {
+        let state = self.lock();
+        let mut merged = state.known.clone();
+        merged.merge(other);
+        self.fit(&state, &state.file, &merged).map(drop)
+    }
+
+    /// Forgets the nodes of the last chain, unless the chain with this replica is gone already.
+    ///
+    /// # Errors
+    /// As [`Self::agree`], and if another chain has been added.
+    pub async fn forget_chain(&self, chain: u32, replica: u32) -> Result<(), String> {
+        let without_chain = |known: &Members| {
+            let applied = self.lock().applied.clone();
+            if applied.cluster().has_removed_chain(chain, replica) {
+                return Ok(known.clone());
+            }
+            let mut rest = applied.without_chain(chain)?.members();
+            applied.cluster().nodes_of(chain).for_each(|node: &NodeConfig| rest.forget(node));
+            self.check_fit(&rest).map(|()| rest)
+        };
+        self.agree(without_chain).await
+    }
+}
