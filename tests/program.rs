@@ -49,6 +49,7 @@ mod monitoring;
 mod moves;
 mod networks;
 mod operate;
+mod operations;
 mod outage;
 mod outputs;
 mod programs;

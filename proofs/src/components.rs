@@ -18,6 +18,7 @@ mod listing;
 mod memory;
 mod metadata;
 mod moves;
+mod operations;
 mod pages;
 pub(crate) mod partial;
 mod race;
@@ -59,6 +60,7 @@ pub fn all() -> Vec<System> {
     all.extend(leaving::systems());
     all.extend(memory::systems());
     all.extend(metadata::systems());
+    all.push(operations::system());
     all.push(recovery::system());
     all.extend(moves::systems());
     all.push(route::system());

@@ -1,16 +1,18 @@
 //! Three nodes agree on the [metadata](chainring_model::internal::metadata), while operators edit
-//! files, change the coordinators or run restores.
+//! files, add or remove nodes, change the coordinators or run restores.
 //!
 //! A step fires one timer, and delivers all messages that follow from it. A fault holds back the
 //! rest of such an exchange from any message on, cuts a node off, or restarts one.
 
 mod cluster;
+mod lists;
 mod restores;
 mod settings;
 mod voters;
 
 use super::System;
 use cluster::{Cluster, Move};
+use lists::Lists;
 use restores::Restores;
 use settings::{Modes, Zones};
 use stateright::{Model, Property};
@@ -42,8 +44,8 @@ pub(super) fn systems() -> Vec<System> {
     );
     let voters = System::new(
         "metadata-voters",
-        "3 nodes without metadata; 3 views that each node learns late; the first voter dies and is \
-         removed",
+        "3 nodes without metadata; 3 views that each node learns late; the first voter falls \
+         silent, dies and is removed",
         Agreement::<Succession>::lacking,
         &[("lost voters are never replaced", Rule::FoundedAgain, SETTLES)],
     );
@@ -58,7 +60,14 @@ pub(super) fn systems() -> Vec<System> {
             ("a restore writes before all nodes know it", Rule::AwaitsNodes, restores::ALONE),
         ],
     );
-    vec![mode, zones, voters, restores]
+    let lists = System::new(
+        "metadata-lists",
+        "3 voters; 2 commands that exclude each other add or remove nodes; 1 exchange is held back, \
+         and 1 node is cut off or restarts",
+        Agreement::<Lists>::lacking,
+        &[("a change of the nodes is checked only once", Rule::ChecksAgain, lists::ONE_CHANGE)],
+    );
+    vec![mode, zones, voters, restores, lists]
 }
 
 #[derive(Clone, Copy, Debug, Hash, PartialEq)]
@@ -70,6 +79,7 @@ enum Rule {
     VoteSaved,
     NamesPredecessor,
     AwaitsNodes,
+    ChecksAgain,
 }
 
 /// What the operators do to a cluster.

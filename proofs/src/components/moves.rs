@@ -12,6 +12,7 @@ mod checks;
 mod functions;
 mod refinement;
 mod setup;
+mod tasks;
 mod world;
 
 use super::System;
@@ -44,7 +45,7 @@ pub(super) fn systems() -> Vec<System> {
     let mut all = of_one_string();
     all.extend(of_values());
     all.extend(of_surroundings());
-    all.push(functions::system());
+    all.extend([functions::system(), tasks::system()]);
     all
 }
 

@@ -16,12 +16,21 @@ pub(super) struct Succession;
 pub(super) enum Step {
     /// This node learns the next view.
     Learn(usize),
-    /// Node 0 dies, and the others learn that it is removed.
+    /// The others take node 0 to be silent, although it may still answer.
+    Miss,
+    /// It dies.
     Lose,
+    /// The others learn that it is removed.
+    Forget,
 }
 
 fn epoch_at(cluster: &Cluster, node: usize) -> u64 {
     cluster.nodes[node].observed.coordinators.epoch
+}
+
+/// Returns whether the others still list node 0.
+fn is_listed(cluster: &Cluster) -> bool {
+    cluster.nodes[1].observed.nodes.len() == NODES
 }
 
 fn newest(cluster: &Cluster) -> Voters {
@@ -40,8 +49,13 @@ impl Scenario for Succession {
 
     fn steps(&self, cluster: &Cluster) -> Vec<Step> {
         let learns = [1, 2].into_iter().filter(|it| epoch_at(cluster, *it) < VIEWS.len() as u64);
-        let may_lose = newest(cluster).epoch == VIEWS.len() as u64 && !cluster.nodes[0].is_dead;
-        learns.map(Step::Learn).chain(may_lose.then_some(Step::Lose)).collect()
+        let observed = &cluster.nodes[1].observed;
+        let loss = match (observed.silent.is_empty(), cluster.nodes[0].is_dead) {
+            (true, _) => Some(Step::Miss),
+            (false, false) => (newest(cluster).epoch == VIEWS.len() as u64).then_some(Step::Lose),
+            (false, true) => is_listed(cluster).then_some(Step::Forget),
+        };
+        learns.map(Step::Learn).chain(loss).collect()
     }
 
     fn take(&mut self, step: Step, cluster: &mut Cluster) {
@@ -50,12 +64,17 @@ impl Scenario for Succession {
                 let epoch = epoch_at(cluster, node);
                 cluster.nodes[node].observed.coordinators = view(epoch + 1, VIEWS[epoch as usize]);
             }
-            Step::Lose => {
-                cluster.nodes[0].is_dead = true;
+            Step::Miss => {
+                let silent = if cluster.lacks == Some(Rule::FoundedAgain) { NODES } else { 0 };
+                cluster.nodes[1..]
+                    .iter_mut()
+                    .for_each(|it| it.observed.silent = [silent.into()].into());
+            }
+            Step::Lose => cluster.nodes[0].is_dead = true,
+            Step::Forget => {
                 for node in &mut cluster.nodes {
                     node.observed.nodes.remove(&0.into());
-                    let is_noted = cluster.lacks != Some(Rule::FoundedAgain);
-                    node.observed.removed.extend(is_noted.then_some(Id::from(0)));
+                    node.observed.removed.insert(Id::from(0));
                 }
             }
         }
@@ -70,7 +89,7 @@ impl Scenario for Succession {
         cluster.living().all(|(_, node)| {
             let metadata = node.metadata();
             metadata.voters.nodes == newest(cluster).nodes
-                && metadata.zones.len() == cluster.living().count()
+                && metadata.zones.len() == NODES - usize::from(!is_listed(cluster))
                 && metadata.cluster_mode == Some(false)
         })
     }
