@@ -4,6 +4,7 @@ mod cluster_mode;
 mod gateways;
 mod losses;
 mod spanning;
+mod steps;
 
 use crate::any_node::{ask, subscriber, with_long_deadline};
 use crate::batches::client::Client;

@@ -5,7 +5,9 @@ use crate::growing::grown;
 use crate::harness::{Cluster, Process, Protocol, Setup, answer, chainring, eventually, start};
 use chainring::config::Cluster as File;
 use chainring::members::{Members, Remote};
+use chainring_commands::move_state::ChainsStatus;
 use chainring_runtime::transport::Requester;
+use rustix::process::Signal;
 use std::fs;
 use std::time::Duration;
 
@@ -82,17 +84,7 @@ fn a_change_of_coordinators_outlasts_a_restart_of_all_nodes() {
     submit(&cluster, 1, 7, &format!(r#"{{"Coordinators":{{"wanted":{wanted:?},"members":[]}}}}"#));
     (0..5).for_each(|node| cluster.kill(node));
     cluster.restart_all();
-    let mut outcome = String::new();
-    eventually("it ends", || {
-        outcome = ask(&cluster, 4, "CHAINRING OUTCOME 7");
-        outcome.contains("Ended")
-    });
-    // A coordinator may have looked before a chosen node had started.
-    if !outcome.contains("Done") {
-        assert!(outcome.contains("Unfit"), "{outcome}");
-        cluster.until_healthy();
-        cluster.operate("coordinators 3 4 5").unwrap();
-    }
+    eventually("it is done", || ask(&cluster, 4, "CHAINRING OUTCOME 7").contains("Done"));
     eventually("they are the coordinators", || {
         cluster.operate("coordinators").unwrap().ends_with(": node 3, node 4, node 5\n")
     });
@@ -111,8 +103,8 @@ fn a_killed_move_goes_on_with_all_its_ranges_and_a_repeated_one_joins_it() {
     abandon(&cluster, "chains move --to 2 --slots 400,500 --watch 600", "chains move");
     assert!(cluster.operate("chains cancel").unwrap().contains("is cancelled"));
     until_idle(&cluster);
-    let placement = cluster.operate("chains").unwrap();
-    assert!(placement.contains("200") && !placement.contains("500"), "{placement}");
+    let status: ChainsStatus = serde_json::from_str(&ask(&cluster, 0, "CHAINRING CHAINS")).unwrap();
+    assert_eq!(Vec::from_iter(status.map.rules().iter().map(|it| it.keys.slots.0)), [0, 200]);
 }
 
 #[test]
@@ -129,6 +121,7 @@ fn a_chain_is_removed_although_its_command_and_the_first_head_are_killed() {
     }
     until_idle(&cluster);
     assert_eq!(ask(&cluster, 1, "GET a:1"), "kept");
+    assert!(cluster.operate("chains remove 2").unwrap().contains("was removed already"));
 }
 
 /// Returns a node, and a list in which another node is forgotten.
@@ -190,4 +183,35 @@ fn an_unencrypted_cluster_takes_commands_right_after_a_recovery() {
     (0..2).for_each(|node| cluster.kill(node));
     eventually("it is recovered", || cluster.operate("recover --yes").is_ok());
     assert!(cluster.operate("coordinators 5").unwrap().contains(": node 5\n"));
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_chain_is_repaired_once_the_first_one_is_given_up() {
+    let mut cluster = Cluster::made(&["--nodes", "6", "--chains", "2"]);
+    submit(&cluster, 3, 1, &format!(r#"{{"Stay":{}}}"#, actor(&cluster, 3)));
+    [0, 1, 2, 5].into_iter().for_each(|node| cluster.kill(node));
+    eventually("it advises", || {
+        cluster.operate("replace 6").unwrap_err().contains("--accept-loss")
+    });
+    cluster.operate("recover --accept-loss --yes").unwrap();
+    assert!(cluster.operate("replace 6").unwrap().contains("node 7 replaces node 6"));
+    assert!(cluster.operate("coordinators 4").unwrap().contains(": node 4\n"));
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_paused_leave_does_not_say_that_a_node_which_is_back_may_be_stopped() {
+    let cluster = Cluster::made(&["--nodes", "4"]);
+    submit(&cluster, 2, 1, &format!(r#"{{"Stay":{}}}"#, actor(&cluster, 2)));
+    let mut leave = begin(&cluster, "leave 3");
+    eventually("it has begun", || ask(&cluster, 2, "CHAINRING STATUS").contains("leave 3"));
+    leave.signal(Signal::STOP);
+    until_idle(&cluster);
+    cluster.operate("join --id 3").unwrap();
+    eventually("it is back", || cluster.words().contains("4 of 4 copies"));
+    leave.signal(Signal::CONT);
+    assert!(!leave.0.wait().unwrap().success());
+    let said = fs::read_to_string(cluster.dir.path().join("log-command")).unwrap();
+    assert!(said.contains("another command has brought it back"), "{said}");
 }

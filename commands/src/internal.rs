@@ -18,3 +18,4 @@ pub use crate::entry::execute_limited;
 pub use crate::import_state::plan::position::{imported_offset, loading_place};
 pub use crate::move_limits::MoveLimits;
 pub use crate::moves::outrun::next_mover_step;
+pub use crate::run::chain_of;

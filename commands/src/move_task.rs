@@ -10,7 +10,7 @@
 
 use crate::codec::{from_bincode, to_bincode};
 use crate::move_state::step::Step;
-use crate::move_state::{self, Mode, Outcome, Plan, Role, Status};
+use crate::move_state::{Mode, Outcome, Plan, Role, Split, Status};
 use crate::mover;
 use crate::shard_map::{Selection, ShardMap};
 use serde::{Deserialize, Serialize};
@@ -95,8 +95,17 @@ pub enum Stage {
 pub enum Failure {
     /// An operator has cancelled it between two moves.
     Cancelled,
-    /// A move has left the keys in this source, which has reported this.
-    Move(u32, Box<move_state::Progress>),
+    /// A move has left the keys where they were.
+    Move {
+        /// The chain that has them.
+        source: u32,
+        /// How the move has ended.
+        outcome: Option<Outcome>,
+        /// How many commands it would have split.
+        splits: u64,
+        /// The first few of those.
+        examples: Vec<Split>,
+    },
     /// The next step is not allowed. This is the reason for the operator.
     Refused(String),
 }
@@ -164,11 +173,20 @@ impl Wish {
             return Some(Next::End(progress.at(Stage::Choosing)));
         }
         match &progress.stage {
-            Stage::Choosing if facts.is_cancelled => Some(progress.fail(Failure::Cancelled)),
+            Stage::Choosing if facts.is_cancelled => Some(self.cancel(progress, facts.chains)),
             Stage::Choosing => self.choose(progress, facts),
             Stage::Moving { keys, last, plan } => follow(progress, (*keys, *last, plan), facts),
             Stage::Closing => close(self.removed()?, progress, facts),
             Stage::Failed(_) => Some(Next::End(progress.clone())),
+        }
+    }
+
+    /// Ends a cancelled task. It has succeeded if only the cleaning up was left.
+    fn cancel(&self, progress: &Progress, chains: &[Option<Status>]) -> Next {
+        let is_done = newest_map(chains).is_some_and(|map| self.next_move(progress, map).is_none());
+        match is_done && self.removed().is_none() {
+            true => Next::End(progress.clone()),
+            false => progress.fail(Failure::Cancelled),
         }
     }
 
@@ -314,7 +332,10 @@ fn follow(
             next.done.push(Done { keys, source: plan.source, found: reported.found });
             Next::Save(next)
         }
-        _ => progress.fail(Failure::Move(plan.source, reported.clone().into())),
+        (outcome, splits) => {
+            let examples = reported.examples.clone();
+            progress.fail(Failure::Move { source: plan.source, outcome, splits, examples })
+        }
     })
 }
 
@@ -335,17 +356,20 @@ fn of(chains: &[Option<Status>], chain: u32) -> Option<&Status> {
     chains.get(chain as usize)?.as_ref()
 }
 
+fn newest_map(chains: &[Option<Status>]) -> Option<&ShardMap> {
+    chains.iter().flatten().map(|it| &it.ownership.map).max_by_key(|map| map.number)
+}
+
 /// Returns the map, if no move is running, each chain has erased what it has given away, and all
 /// have that map. A chain without keys need not answer.
 fn settled_map(chains: &[Option<Status>]) -> Option<&ShardMap> {
-    let answers = || chains.iter().flatten();
-    let map = answers().map(|it| &it.ownership.map).max_by_key(|map| map.number)?;
+    let map = newest_map(chains)?;
     let is_settled = |it: &Status| match it.ownership.role {
         Role::Idle => it.ownership.map == *map && it.orders.open.is_none(),
         ref role => *role == Role::Closed,
     };
     let has_owners = map.active().iter().all(|chain| of(chains, *chain).is_some());
-    (has_owners && answers().all(is_settled)).then_some(map)
+    (has_owners && chains.iter().flatten().all(is_settled)).then_some(map)
 }
 
 /// Explains why a chain that a recovered one waits for is not removed.

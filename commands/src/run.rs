@@ -390,6 +390,12 @@ pub fn describe(run: &[u8]) -> Option<Vec<u8>> {
     Some(run.describe(&run.items))
 }
 
+/// Returns the chain that a run's header names, if it names one.
+pub fn chain_of(run: &[u8]) -> Option<u32> {
+    let Header { route, home, .. } = header(&mut Reader(run))?;
+    route.map(|route| route.chain).or(home.map(|(_, chain)| chain))
+}
+
 /// A decoded item. Ranges are places in [`Run::words`].
 #[derive(Debug)]
 pub(crate) enum Item<'a> {

@@ -26,3 +26,6 @@ pub const NOT_AGREED: &str = crate::members::NOT_AGREED;
 pub fn replica_of_chain(cluster: &crate::config::Cluster, chain: u32) -> u32 {
     cluster.newest_replica(chain)
 }
+
+/// A node's refusal of an operation, if the command has to take the steps itself.
+pub const WITHOUT_VOTERS: &str = crate::resp::WITHOUT_VOTERS;

@@ -120,7 +120,7 @@ pub use executor::Executor as Chains;
 pub(crate) use executor::Executor;
 pub use guard::Authenticator;
 pub use manual::commands_md;
-pub(crate) use metadata::SharedMetadata;
+pub(crate) use metadata::{SharedMetadata, WITHOUT_VOTERS};
 pub(crate) use metrics::ServerMetrics;
 pub use password::PasswordHash;
 pub(crate) use peers::calls::Network;

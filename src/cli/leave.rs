@@ -117,7 +117,7 @@ pub fn bring_back(cluster: &Cluster, id: u32) -> Result<(), String> {
     let mut stay = match change::submit(cluster, &[node], 0, &Goal::Stay(node.coordinator_actor()))
     {
         Ok(stay) => stay,
-        // A chain may need its member while the voters are down. A `leave` notices this order.
+        // A chain may need its member while the voters are down.
         Err(Untaken::NoMetadata | Untaken::NotYet(_)) => return belong(cluster, id, "JOIN"),
         Err(untaken) => return Err(explain(id, untaken)),
     };
@@ -155,6 +155,10 @@ fn report(node: &NodeConfig, before: &Look<'_>) -> Result<(), String> {
     let id = node.id;
     let me = me();
     let group = await_coordinators(cluster, node.chain, PATIENCE)?;
+    // This program may have been paused since the operation ended.
+    if group.is_coordinator(id) || group.seen.members.contains(&node.coordinator_actor()) {
+        return Err(format!("node {id} had left, but another command has brought it back"));
+    }
     if before.group.is_coordinator(id) {
         say!("node {id} has handed its role on; the coordinators are {}.", group.names());
         let count = odd(before.group.coordinators.len());

@@ -32,6 +32,7 @@ pub struct RecoverArgs {
     yes: bool,
     /// After a recovery, let the chain serve although another chain does not answer. If that one
     /// returns with keys that had moved to it, the writes of those keys in the meantime are lost.
+    /// If no node of chain 1 is left, this also lets the other chains change their nodes.
     #[arg(long)]
     accept_loss: bool,
     #[command(flatten)]
@@ -131,11 +132,18 @@ fn confirm(still_holds: impl FnOnce() -> bool) -> Result<(), String> {
     still_holds().then_some(()).ok_or(outdated.to_string())
 }
 
-/// Tells the running nodes not to wait for silent chains before they use a recovered one.
+/// Tells the running nodes not to wait for silent chains before they use a recovered one, and not
+/// for chain 1 before they change their nodes.
 fn accept_loss(cluster: &Cluster, is_sure: bool) -> Result<ExitCode, String> {
     let look = || BTreeSet::from_iter(chains::healths(cluster).flat_map(|it| it.awaited_chains));
     let awaited = look();
-    if awaited.is_empty() {
+    let lacks_first = || {
+        let answering = status::answering(cluster);
+        let is_silent = cluster.nodes_of(1).all(|node| !answering.contains(&node.replica()));
+        is_silent && !answering.is_empty()
+    };
+    let is_first_lost = lacks_first();
+    if awaited.is_empty() && !is_first_lost {
         return Err(format!(
             "no node waits for a chain, so nothing was changed. To recover a chain, run `{} \
              recover` first",
@@ -148,8 +156,12 @@ fn accept_loss(cluster: &Cluster, is_sure: bool) -> Result<ExitCode, String> {
         );
         say!("them are LOST if chain {chain} returns.");
     }
+    if is_first_lost {
+        say!("Without chain 1, the other chains add and remove nodes without agreeing on that.");
+        say!("Change one node at a time, or acknowledged writes can be LOST.");
+    }
     if !is_sure {
-        confirm(|| look() == awaited)?;
+        confirm(|| look() == awaited && lacks_first() == is_first_lost)?;
     }
     let answering = status::answering(cluster);
     for node in &cluster.nodes {

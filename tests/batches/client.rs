@@ -2,13 +2,17 @@
 
 use crate::harness::{Cluster, PATIENCE};
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 
 pub struct Client(BufReader<TcpStream>);
 
 impl Client {
     pub fn of(cluster: &Cluster, node: usize) -> Self {
-        let stream = TcpStream::connect(cluster.resp[node]).unwrap();
+        Self::at(cluster.resp[node])
+    }
+
+    pub fn at(address: SocketAddr) -> Self {
+        let stream = TcpStream::connect(address).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         stream.set_nodelay(true).unwrap();
         Client(BufReader::new(stream))

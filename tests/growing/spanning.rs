@@ -14,7 +14,7 @@ fn load(options: &str, name: &str, reply: &str) -> String {
 }
 
 /// Returns the rows of the table of commands.
-fn rows() -> Vec<&'static Spec> {
+pub(super) fn rows() -> Vec<&'static Spec> {
     let rows = chainring_commands::all().flat_map(|spec| match spec.subcommands() {
         [] => Vec::from([spec]),
         subcommands => subcommands.iter().collect(),
@@ -27,7 +27,7 @@ fn rows() -> Vec<&'static Spec> {
 }
 
 /// Returns a command that creates a key of a row's type.
-fn creation(spec: &Spec, key: &str) -> String {
+pub(super) fn creation(spec: &Spec, key: &str) -> String {
     match spec.group() {
         "list" => format!("RPUSH {key} 1"),
         "hash" => format!("HSET {key} 1 1"),
@@ -39,7 +39,7 @@ fn creation(spec: &Spec, key: &str) -> String {
 }
 
 /// Returns a row's command with the fewest arguments.
-fn call(spec: &Spec, key: &str) -> String {
+pub(super) fn call(spec: &Spec, key: &str) -> String {
     let mut words = Vec::from_iter(spec.name().split('|'));
     words.resize(words.len().max(spec.arity().unsigned_abs() as usize), "1");
     for place in spec.keys(&Vec::from_iter(words.iter().map(|word| word.as_bytes()))) {

@@ -17,6 +17,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The number of outcomes that are kept.
 const OUTCOMES: usize = 32;
 
+/// The most bytes of earlier tasks that are kept beside the last. Each message of the consensus
+/// carries them.
+const TASK_BYTES: usize = 4096;
+
 /// The operations of a cluster. Nodes are known by the ids of their coordinators.
 #[derive(Clone, Debug, Default, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
 pub struct Operations {
@@ -244,6 +248,7 @@ impl Operations {
                 }
                 Update::AdvanceTask { id, progress, is_last: true, .. } => {
                     self.task = None;
+                    self.drop_long_outcomes();
                     self.end(*id, Outcome::Task(progress.clone()));
                 }
             }
@@ -305,6 +310,18 @@ impl Operations {
             task.steps += 1;
             change(task);
         }
+    }
+
+    /// Drops the outcomes of the oldest tasks, beyond [`TASK_BYTES`].
+    fn drop_long_outcomes(&mut self) {
+        let size =
+            |outcome: &Outcome| if let Outcome::Task(bytes) = outcome { bytes.len() } else { 0 };
+        let mut left: usize = self.ended.iter().map(|(_, outcome)| size(outcome)).sum();
+        self.ended.retain(|(_, outcome)| {
+            let is_kept = left <= TASK_BYTES || !matches!(outcome, Outcome::Task(_));
+            left -= size(outcome);
+            is_kept
+        });
     }
 
     fn end(&mut self, id: u64, outcome: Outcome) {

@@ -27,6 +27,9 @@ pub struct Group {
     pub is_settled: bool,
     /// The nodes that do not answer.
     pub silent: BTreeSet<Id>,
+    /// The nodes that have only just begun or ceased to answer, as after a restart. An operation
+    /// does not yet give up on them.
+    pub unsteady: BTreeSet<Id>,
     /// Whether the node's own replica has stored an order to leave.
     pub is_leaving: bool,
 }
@@ -53,6 +56,12 @@ impl Group {
     /// Returns the view as the basis of a step that changes no coordinator.
     pub fn basis(&self) -> Basis {
         Basis { epoch: self.epoch, coordinators: self.coordinators.clone(), change: None }
+    }
+
+    /// Returns whether a node can be chosen as a coordinator now.
+    fn is_fit(&self, node: &Id) -> bool {
+        !self.silent.contains(node)
+            && (self.members.contains(node) || self.coordinators.contains(node))
     }
 
     /// Adds, removes or replaces one coordinator. Silent ones go first, and `last` goes last.
@@ -195,6 +204,11 @@ impl Turn<'_> {
             return;
         }
         let wanted = self.group.successors(self.own, &leavers(self.all.iter().copied()));
+        let Group { coordinators, unsteady, .. } = self.group;
+        let may_come = |node: &Id| *node != self.own && !self.group.is_fit(node);
+        if wanted.len() < odd(coordinators.len()) && unsteady.iter().any(may_come) {
+            return;
+        }
         match wanted.is_empty() {
             true => self.propose(Step::End(Outcome::NoSuccessor), None),
             // If the coordinators become fewer, the operation must not end at an even number.
@@ -203,7 +217,7 @@ impl Turn<'_> {
     }
 
     fn seat(&mut self, wanted: &BTreeSet<Id>, were_members: &BTreeSet<Id>) {
-        let Group { coordinators, members, silent, .. } = self.group;
+        let Group { coordinators, members, silent, unsteady, .. } = self.group;
         if coordinators == wanted {
             return self.finish();
         }
@@ -212,6 +226,7 @@ impl Turn<'_> {
             were_members.contains(node) && !members.contains(node) && !coordinators.contains(node)
         };
         match wanted.iter().find(|it| silent.contains(it) || leavers.contains(it) || has_left(it)) {
+            Some(node) if unsteady.contains(node) && !leavers.contains(node) => {}
             Some(node) => self.propose(Step::End(Outcome::Unfit(*node)), None),
             None => self.change(wanted, None),
         }

@@ -131,6 +131,7 @@ impl World {
             least: CASES[self.case].1,
             is_settled: true,
             silent: BTreeSet::new(),
+            unsteady: BTreeSet::new(),
             is_leaving: self.told[node],
         }
     }

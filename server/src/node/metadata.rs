@@ -7,7 +7,9 @@ use super::topics::{Listener, METADATA};
 use crate::config::{Cluster, NodeConfig};
 use chainring_commands::Level;
 use chainring_model::coordinator::{MsgOf, View as _};
-use chainring_model::internal::metadata::{Metadata, MetadataActor, Observed, Timer, Voters};
+use chainring_model::internal::metadata::{
+    Group, Metadata, MetadataActor, Observed, Timer, Voters,
+};
 use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
 use stateright::actor::{Actor as _, Command, Id, Out};
@@ -27,6 +29,10 @@ const RETRY: Duration = Duration::from_secs(1);
 
 /// How long a node of an unencrypted cluster may be unheard before it counts as silent.
 const SILENCE: Duration = Duration::from_millis(2500);
+
+/// How long a node is unsteady after it has begun or ceased to answer. Nodes that have lost their
+/// power together do not start at the same moment.
+const UNSTEADY: Duration = Duration::from_secs(10);
 
 /// The number of voters where a chain or ring has no coordinators.
 const FIXED_VOTERS: usize = 3;
@@ -73,6 +79,10 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
                 _ = node.members.learn_agreed(&metadata.list);
             }
             shared.set_reaches_voters(metadata.reaches_voters(actor.observed()));
+            let before = shared.current();
+            if before.version != metadata.version {
+                node.log_outcomes(&before, metadata);
+            }
             shared.publish(metadata);
         }
         if let Some(msg) = host.own.pop_front() {
@@ -98,8 +108,10 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
         host.timers.remove(&timer);
         if timer == Timer::Round {
             actor = host.actor();
-            let orders = shared.current().next_steps(id, actor.observed()).orders;
-            orders.into_iter().for_each(|order| node.carry_out(order));
+            if !shared.are_voters_given_up() {
+                let orders = shared.current().next_steps(id, actor.observed()).orders;
+                orders.into_iter().for_each(|order| node.carry_out(order));
+            }
         }
         actor.on_timeout(id, &mut state, &timer, &mut out);
     }
@@ -114,6 +126,8 @@ struct Host<'a, P: Operate> {
     rounds: usize,
     /// When each listed node was last heard, or else first listed.
     heard: BTreeMap<Id, Instant>,
+    /// Whether each node of this node's chain or ring is silent, and since when that is so.
+    silences: BTreeMap<Id, (bool, Instant)>,
 }
 
 impl<'a, P: Operate> Host<'a, P> {
@@ -124,6 +138,7 @@ impl<'a, P: Operate> Host<'a, P> {
             own: VecDeque::new(),
             rounds: 0,
             heard: BTreeMap::new(),
+            silences: BTreeMap::new(),
         }
     }
 
@@ -141,12 +156,13 @@ impl<'a, P: Operate> Host<'a, P> {
         let nodes = members.listed_zones();
         let listed = Vec::from_iter(nodes.keys().copied());
         let silent = self.silent(&listed);
+        let unsteady = self.unsteady(&silent);
         let observed = Observed {
             nodes,
             removed,
             cluster_mode: members.file_has_cluster_mode(),
             coordinators: self.coordinators().unwrap_or_default(),
-            group: self.node.group(silent.clone()),
+            group: self.node.group(silent.clone()).map(|group| Group { unsteady, ..group }),
             silent,
             commands: members.metadata.requests(),
         };
@@ -167,6 +183,20 @@ impl<'a, P: Operate> Host<'a, P> {
             None => self.heard.entry(*node).or_insert_with(Instant::now).elapsed() > SILENCE,
         };
         listed.iter().copied().filter(is_silent).collect()
+    }
+
+    /// See [`Group::unsteady`].
+    fn unsteady(&mut self, silent: &BTreeSet<Id>) -> BTreeSet<Id> {
+        let chain = self.node.node.chain;
+        let of_chain =
+            |it: &Cluster| it.nodes_of(chain).map(NodeConfig::coordinator_actor).collect();
+        let nodes: Vec<Id> = self.node.with_roster(of_chain);
+        self.silences.retain(|node, it| nodes.contains(node) && it.0 == silent.contains(node));
+        let is_unsteady = |node: &Id| {
+            let now = (silent.contains(node), Instant::now());
+            self.silences.entry(*node).or_insert(now).1.elapsed() < UNSTEADY
+        };
+        nodes.into_iter().filter(is_unsteady).collect()
     }
 
     /// Returns the nodes that are to be the voters, unless the node has only a placeholder view.

@@ -127,6 +127,9 @@ impl<P: Operate> Service for NodeService<P> {
     }
 
     fn order(&self, order: MembershipRequest) -> Result<(), String> {
+        if matches!(order, MembershipRequest::Belong(true)) {
+            self.0.check_join()?;
+        }
         P::order(&self.0, order)
     }
 

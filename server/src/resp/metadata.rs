@@ -17,6 +17,9 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// The most requests that wait at one node.
 const MAX_REQUESTS: usize = 32;
 
+/// Why a node takes no change of members, which the command then carries out itself.
+pub(crate) const WITHOUT_VOTERS: &str = "an operator has given up the coordinators of chain 1";
+
 /// Connects the task that runs the metadata's actor with the rest of the node.
 pub(crate) struct SharedMetadata {
     current: watch::Sender<Arc<Metadata>>,
@@ -24,6 +27,7 @@ pub(crate) struct SharedMetadata {
     requests: Mutex<Vec<Weak<Request>>>,
     submitted: Notify,
     reaches_voters: AtomicBool,
+    are_voters_given_up: AtomicBool,
     /// The connections of restores by their numbers, each with its restore's id.
     restoring: Mutex<BTreeMap<u64, (u64, Weak<Client>)>>,
 }
@@ -36,6 +40,7 @@ impl SharedMetadata {
             requests: Mutex::default(),
             submitted: Notify::new(),
             reaches_voters: AtomicBool::new(false),
+            are_voters_given_up: AtomicBool::new(false),
             restoring: Mutex::default(),
         }
     }
@@ -70,6 +75,17 @@ impl SharedMetadata {
 
     pub fn set_reaches_voters(&self, reaches_voters: bool) {
         self.reaches_voters.store(reaches_voters, Relaxed);
+        self.are_voters_given_up.fetch_and(!reaches_voters, Relaxed);
+    }
+
+    /// Lets nodes and coordinators change as without metadata, until the voters answer or this node
+    /// restarts.
+    pub(super) fn give_up_voters(&self) {
+        self.are_voters_given_up.store(!self.reaches_voters(), Relaxed);
+    }
+
+    pub fn are_voters_given_up(&self) -> bool {
+        self.are_voters_given_up.load(Relaxed)
     }
 
     /// Lists the requests that commands wait for.

@@ -44,10 +44,9 @@ fn the_plans_of_the_repository_pass() {
     for plan in plans {
         let scratch = Scratch::new("plans");
         let run = Run::of_success(search(&scratch).args(["--seeds", &seed(), "--plan"]).arg(&plan));
-        // A restore that is paused while another one does its work has to fail.
-        let paused = fs::read_to_string(&plan).unwrap().matches(".toml ; pause after").count();
+        let expected = fs::read_to_string(&plan).unwrap().matches("command has to fail").count();
         let failed = run.output.matches(": exit 1").count();
-        let is_whole = !run.output.contains("skipped") && failed == paused;
+        let is_whole = !run.output.contains("skipped") && failed == expected;
         assert!(is_whole, "{}\n{}", plan.display(), run.output);
     }
 }

@@ -20,13 +20,15 @@ use std::collections::BTreeMap;
 /// commands of each.
 pub(super) fn run(cluster: &Cluster, wish: &Wish) -> Result<(), String> {
     for keys in &wish.keys {
-        let map = chains::status(cluster).map_err(Refusal::why)?.1.map;
-        let mut sources = map.owners(keys);
-        sources.remove(&wish.target);
+        let (_, status) = chains::status(cluster).map_err(Refusal::why)?;
+        let map = &status.map;
+        let mut sources = Vec::from_iter(map.owners(keys));
+        sources.retain(|source| *source != wish.target);
+        sources.sort_by_key(|source| moves::ordered(&status).is_none_or(|it| it.source != *source));
         if sources.is_empty() {
             say!("Chain {} has {keys} already.", wish.target + 1);
         }
-        sources.into_iter().try_for_each(|source| check(cluster, wish, (keys, source), &map))?;
+        sources.into_iter().try_for_each(|source| check(cluster, wish, (keys, source), map))?;
     }
     Ok(())
 }

@@ -82,7 +82,11 @@ pub fn run(args: &MoveArgs) -> Result<(), String> {
         _ => (Mode::Move, 3),
     };
     let watch_ms = args.watch.unwrap_or(usual).min(86_400) * 1000;
-    for keys in selections.chunks(MAX_SELECTIONS).map(<[_]>::to_vec) {
+    // A repeated command begins with the task that it had reached, and so joins that.
+    let (_, status) = chains::status(&cluster).map_err(Refusal::why)?;
+    let mut tasks = Vec::from_iter(selections.chunks(if args.check { 1 } else { MAX_SELECTIONS }));
+    tasks.sort_by_key(|keys| moves::ordered(&status).is_none_or(|plan| !keys.contains(&plan.keys)));
+    for keys in tasks.into_iter().map(<[_]>::to_vec) {
         let wish = Wish { keys, sources: Sources::All, target: args.to - 1, mode, watch_ms };
         if args.check { check::run(&cluster, &wish)? } else { move_keys(&cluster, &wish)? }
     }
@@ -143,7 +147,14 @@ pub fn cancel(cluster: &Where) -> Result<(), String> {
     let cancelled: Option<u32> =
         chains::ask(&cluster, node, &command("CANCELMOVE")).map_err(Refusal::why)?;
     match cancelled {
-        Some(_) => say!("The move is cancelled. Its keys stay where they were."),
+        Some(0) => say!(
+            "The command is cancelled before its next step. Keys that it has moved stay in their \
+             new chain: see `chainring chains`."
+        ),
+        Some(_) => say!(
+            "The move is cancelled. Its keys stay where they were. Moves that its command has \
+             reported are not undone."
+        ),
         None => say!("No move is running."),
     }
     Ok(())

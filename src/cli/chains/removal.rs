@@ -36,7 +36,10 @@ pub struct RemoveArgs {
 pub fn run(args: &RemoveArgs) -> Result<(), String> {
     let RemoveArgs { chain, to, .. } = *args;
     let file = &args.cluster.file();
-    let cluster = &read(file, chain)?;
+    let Some(cluster) = &read(file, chain)? else {
+        say!("Chain {chain} was removed already, and is no longer in {}.", file.display());
+        return Ok(());
+    };
     if to == chain {
         return Err("--to has to name another chain".to_string());
     }
@@ -61,6 +64,12 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
         Ok(task) => {
             moves::follow(cluster, &wish, task, |done| say_moved(&wish, done))?;
             let change = Change::begin(file)?;
+            // This program may have been paused since the task ended.
+            if change.cluster().nodes_of(chain).any(|node| cluster.node(node.id).is_err()) {
+                return Err(format!(
+                    "chain {chain} was removed, but a new chain has its number, and stays"
+                ));
+            }
             change.known.relay(&change.known.members)
         }
         Err(Untaken::NoMetadata) if !has_keys => {
@@ -74,9 +83,14 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the cluster with the nodes that the running ones know, if the chain is its last.
-fn read(file: &Path, chain: u32) -> Result<Cluster, String> {
+/// Returns the cluster with the nodes that the running ones know, if the chain is its last. Returns
+/// `None` if only the file still had the chain.
+fn read(file: &Path, chain: u32) -> Result<Option<Cluster>, String> {
     let change = Change::begin(file)?;
+    let has_chain = |cluster: &Cluster| cluster.nodes_of(chain).next().is_some();
+    if has_chain(&change.as_read) && !has_chain(change.cluster()) {
+        return Ok(None);
+    }
     change.file.without_chain(chain)?;
     let mut others = change.cluster().nodes.iter().filter(|node| node.chain != chain);
     if !others.any(|node| change.known.answers(node.id)) {
@@ -85,5 +99,5 @@ fn read(file: &Path, chain: u32) -> Result<Cluster, String> {
              must run, and this needs their {KEY_FILE} and their UDP ports"
         ));
     }
-    Ok(change.cluster().clone())
+    Ok(Some(change.cluster().clone()))
 }

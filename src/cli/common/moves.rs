@@ -8,7 +8,7 @@ use bytesize::ByteSize;
 use chainring::config::Cluster;
 use chainring::status::me;
 use chainring_commands::internal::task::{self, Done, Failure, Stage, Wish};
-use chainring_commands::move_state::{ChainsStatus, Outcome, Progress, Role, Split, Status};
+use chainring_commands::move_state::{ChainsStatus, Outcome, Plan, Progress, Role, Split, Status};
 use chainring_model::internal::metadata::{self, Standing};
 use std::time::{Duration, Instant};
 
@@ -55,6 +55,7 @@ pub fn follow(
 ) -> Result<(), String> {
     let mut shown = Instant::now();
     let mut reported = 0;
+    let mut awaited = None;
     let mut look = |status: &ChainsStatus| -> Result<Option<()>, String> {
         let (bytes, has_ended) = match task.standing()? {
             None => return Ok(None),
@@ -75,9 +76,13 @@ pub fn follow(
         if let Stage::Failed(failure) = stage {
             return Err(explain(wish, failure));
         }
-        if shown.elapsed() > PROGRESS {
+        if !has_ended && shown.elapsed() > PROGRESS {
             shown = Instant::now();
             progress(status).iter().for_each(|line| show!("{line}\n"));
+            let silent = status.chains.iter().position(Option::is_none);
+            if let Some(chain) = silent.filter(|it| awaited.replace(*it) != Some(*it)) {
+                show!("Waiting for chain {}, which does not answer.\n", chain + 1);
+            }
         }
         Ok(has_ended.then_some(()))
     };
@@ -90,13 +95,15 @@ pub fn run(cluster: &Cluster, wish: &Wish, report: impl FnMut(Done)) -> Result<(
 }
 
 fn explain(wish: &Wish, failure: Failure) -> String {
-    let (source, progress) = match failure {
+    let (source, outcome, splits, examples) = match failure {
         Failure::Cancelled => return "the move was cancelled".to_string(),
         Failure::Refused(why) => return why,
-        Failure::Move(source, progress) => (source + 1, progress),
+        Failure::Move { source, outcome, splits, examples } => {
+            (source + 1, outcome, splits, examples)
+        }
     };
     let target = wish.target + 1;
-    let why = match progress.outcome {
+    let why = match outcome {
         Some(Outcome::Checked | Outcome::Split) => {
             let line = |Split { command, stays, moves }: &Split| {
                 format!(
@@ -106,8 +113,8 @@ fn explain(wish: &Wish, failure: Failure) -> String {
             format!(
                 "{} would have failed with CROSSSLOT after this move, such as:{}\nName keys that \
                  include both sides, or pass --force",
-                count(progress.splits, "command", "commands"),
-                String::from_iter(progress.examples.iter().map(line))
+                count(splits, "command", "commands"),
+                String::from_iter(examples.iter().map(line))
             )
         }
         Some(Outcome::Cancelled) => "the move was cancelled".to_string(),
@@ -132,6 +139,11 @@ pub fn of_chain(status: &ChainsStatus, chain: u32) -> Option<&Status> {
 pub fn is_down_and_empty(status: &ChainsStatus, chain: u32) -> bool {
     let active = status.map.active();
     of_chain(status, chain).is_none() && active.iter().all(|it| of_chain(status, *it).is_some())
+}
+
+/// Returns the move whose order is open. It stays open for a while after the move has ended.
+pub fn ordered(status: &ChainsStatus) -> Option<&Plan> {
+    of_chain(status, 0)?.orders.open.as_ref()
 }
 
 /// Asks the nodes until `look` finds something.

@@ -3,6 +3,7 @@
 
 use super::chains::{self, Refusal, command};
 use chainring::config::{Cluster, NodeConfig};
+use chainring::internal::WITHOUT_VOTERS;
 use chainring::status::me;
 use chainring_model::internal::metadata::Standing;
 use std::time::{Duration, Instant};
@@ -24,7 +25,7 @@ pub struct Submission<'a> {
 
 /// Why a cluster has not taken an operation.
 pub enum Untaken {
-    /// It is below feature level 4.
+    /// It is below feature level 4, or has lost chain 1.
     NoMetadata,
     /// No node answers.
     Silent(String),
@@ -94,6 +95,9 @@ impl<'a> Submission<'a> {
                 Err(Refusal::Error(code, why)) if code == "TRYAGAIN" || code == "UNKNOWN" => {
                     self.may_be_pending |= code == "UNKNOWN";
                     untaken = Untaken::NotYet(why);
+                }
+                Err(Refusal::Error(_, why)) if why == WITHOUT_VOTERS => {
+                    return Err(Untaken::NoMetadata);
                 }
                 Err(Refusal::Error(_, why)) => return Err(Untaken::Refused(why)),
                 Err(Refusal::Silent(_)) if matches!(untaken, Untaken::NotYet(_)) => {}

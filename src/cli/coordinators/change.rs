@@ -16,7 +16,7 @@ const PATIENCE: Duration = Duration::from_secs(6);
 pub enum Change<'a> {
     /// The cluster takes its steps.
     Submitted(Submitted<'a>),
-    /// This program takes them, because the cluster is below feature level 4.
+    /// This program takes them, because the cluster has no metadata.
     Walked(Walk),
 }
 

@@ -1,11 +1,12 @@
-//! Takes the steps of `leave` and `coordinators` for a cluster below feature level 4.
+//! Takes the steps of `leave` and `coordinators` for a cluster that has no metadata, because it is
+//! below feature level 4 or has lost chain 1.
 //!
-//! Such a cluster has no metadata. So this program keeps the operation itself, chooses its steps by
-//! the nodes' rules, and gives the orders that earlier releases know. It ends with the program.
+//! This program then keeps the operation itself, chooses its steps by the nodes' rules, and gives
+//! the orders that earlier releases know. The operation ends with the program.
 
 use super::group::Group;
 use crate::cli::status;
-use chainring::config::NodeConfig;
+use chainring::config::{NodeConfig, Protocol};
 use chainring_model::internal::metadata::{
     self, Goal, Operation, Operations, Order, Stage, Standing, Update,
 };
@@ -43,8 +44,9 @@ impl Walk {
         };
         let next = self.operations.next_steps(own, &seen, &voters);
         let node = group.cluster.node_of_coordinator(own);
-        // The node may have restarted before it stored the order.
-        let is_repeated = self.is_leaving && next == Default::default();
+        // A chain's node may have restarted before it stored the order.
+        let is_chain = group.cluster.protocol == Protocol::Chain;
+        let is_repeated = is_chain && self.is_leaving && next == Default::default();
         for order in next.orders.into_iter().chain(is_repeated.then_some(Order::Belong(false))) {
             match (order, node) {
                 (Order::Belong(is_wanted), Some(node)) => self.tell(group, node, is_wanted)?,

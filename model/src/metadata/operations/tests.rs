@@ -110,3 +110,13 @@ fn the_last_32_outcomes_are_kept() {
     let busy = || ended(Outcome::Busy);
     assert_eq!([1, 2, 33].map(|id| operations.standing(id)), [None, busy(), busy()]);
 }
+
+#[test]
+fn earlier_tasks_keep_at_most_4_kib() {
+    let mut updates = vec![Update::BeginTask(1, vec![1]), Update::BeginTask(0, vec![2])];
+    for (id, bytes) in [(1, 1), (2, 4095), (3, 1), (4, 9000)] {
+        let end = Update::AdvanceTask { id, steps: 0, progress: vec![0; bytes], is_last: true };
+        updates.extend([Update::BeginTask(id, vec![1]), end]);
+    }
+    assert_eq!(Vec::from_iter(after(&updates).ended.iter().map(|it| it.0)), [0, 2, 3, 4]);
+}

@@ -19,6 +19,10 @@ fn silent(nodes: &[usize], group: Group) -> Group {
     Group { silent: ids(nodes), ..group }
 }
 
+fn unsteady(nodes: &[usize], group: Group) -> Group {
+    Group { unsteady: ids(nodes), ..group }
+}
+
 fn told(group: Group) -> Group {
     Group { is_leaving: true, ..group }
 }
@@ -102,6 +106,13 @@ fn a_role_goes_to_a_running_member_and_the_coordinators_stay_an_odd_number() {
         (vec![], group(&[3, 4], &[1, 2, 3, 4]), "[2, 3, 4]"),
         (vec![], group(&[3], &[1, 2, 3]), "[1, 3]"),
         (vec![], group(&[3, 5], &[1, 5]), "[5]"),
+        (vec![], unsteady(&[4], group(&[3, 5], &[1, 3, 5])), ""),
+        (vec![], unsteady(&[4], silent(&[4], group(&[3, 4, 5], &[1, 3, 5]))), ""),
+        (vec![], unsteady(&[1, 2, 3], group(&[3], &[1, 2, 3])), "[1, 3]"),
+        (vec![], unsteady(&[1, 3, 5], group(&[3, 5], &[1, 3, 5])), "[1, 3]"),
+        (vec![], unsteady(&[4], group(&[3, 5], &[1])), "[3]"),
+        (vec![], unsteady(&[3], silent(&[3], group(&[3], &[1]))), ""),
+        (vec![seat(&[1, 3, 5], &[])], unsteady(&[1], group(&[3], &[1])), "End(Unfit(Id(1)))"),
         (vec![], group(&[3, 5], &[1]), "[3]"),
         (vec![], silent(&[3], group(&[3], &[1])), "End(NoSuccessor)"),
         (vec![], Group { is_settled: false, ..group(&[3, 5], &[1]) }, ""),
@@ -127,6 +138,7 @@ fn coordinators_change_one_at_a_time_and_only_to_nodes_that_are_fit() {
         (seat(&[3], &[3]), group(&[1, 2], &[1, 3]), "[3]"),
         (seat(&[4], &[4]), silent(&[4], all()), "End(Unfit(Id(4)))"),
         (seat(&[4], &[4]), group(&[1, 4], &[2]), ""),
+        (seat(&[4], &[4]), unsteady(&[4], silent(&[4], all())), ""),
     ] {
         assert_eq!(next(&running(&[goal], (0, Stage::Begun)), &group), expected, "{group:?}");
     }

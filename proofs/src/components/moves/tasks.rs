@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 const ROUNDS: usize = 60;
 
 const QUIET: &str = "no move is ordered and no chain is closed after its task has ended";
-const MOVED: &str = "a task that succeeds has moved all its keys";
+const MOVED: &str = "a task succeeds only with all its keys, and a move fails only without them";
 const EMPTY: &str = "a removed chain has no keys";
 const ENDS: &str = "each task ends";
 
@@ -70,7 +70,7 @@ struct World {
     is_down: bool,
     is_removed: bool,
     has_acted_late: bool,
-    has_left_keys: bool,
+    has_wrong_outcome: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -123,7 +123,7 @@ impl World {
         let wish = wish(task.id);
         let next = self.choose(&wish, task, lacks)?;
         let is_late = self.operations.task.as_ref().is_none_or(|it| it.id != task.id);
-        let before = self.chains;
+        let before = (self.chains, self.is_removed);
         let advance = |progress: &Progress, is_last| {
             let Task { id, steps, .. } = *task;
             Update::AdvanceTask { id, steps, progress: progress.encode(), is_last }
@@ -142,13 +142,15 @@ impl World {
             Next::End(progress) => {
                 let update = advance(&progress, true);
                 let has_all = |keys| self.map().owners(keys) == [wish.target].into();
-                self.has_left_keys |= self.operations.is_changed_by(&update)
-                    && progress.stage == Stage::Choosing
-                    && !wish.keys.iter().all(has_all);
+                let is_wrong = match progress.stage {
+                    Stage::Choosing => !wish.keys.iter().all(has_all),
+                    _ => wish.removed().is_none() && wish.keys.iter().all(has_all),
+                };
+                self.has_wrong_outcome |= is_wrong && self.operations.is_changed_by(&update);
                 self.update(&update);
             }
         }
-        self.has_acted_late |= is_late && self.chains != before;
+        self.has_acted_late |= is_late && (self.chains, self.is_removed) != before;
         Some(())
     }
 
@@ -225,7 +227,7 @@ impl Model for Tasks {
             is_down: false,
             is_removed: false,
             has_acted_late: false,
-            has_left_keys: false,
+            has_wrong_outcome: false,
         }]
     }
 
@@ -246,7 +248,7 @@ impl Model for Tasks {
         type Claim = Property<Tasks>;
         vec![
             Claim::always(QUIET, |_, world| !world.has_acted_late),
-            Claim::always(MOVED, |_, world| !world.has_left_keys),
+            Claim::always(MOVED, |_, world| !world.has_wrong_outcome),
             Claim::always(EMPTY, |_, it| !it.is_removed || !it.map().active().contains(&1)),
             Claim::always(ENDS, |model, world| world.clone().ends(model.lacks)),
             Claim::sometimes("a chain is emptied and removed", |_, world| {

@@ -7,7 +7,7 @@
 //!
 //! Bounds: one write, one lost disk, two removed nodes, one new node, and one new view, which is
 //! decided or imposed by `recover`. Commands do not go to the nodes that `recover` named as lost.
-//! Three more assumptions are [rules](Rule) that no code enforces.
+//! Two more assumptions are [rules](Rule) that no code enforces.
 
 use super::{List, Set, System, each, ids};
 use chainring_model::roster::{Objection, Standing, against_removal, may_recover, standing};
@@ -36,11 +36,11 @@ enum Rule {
     CheckRecovery,
     StopWhenRemoved,
     MergeOlderFile,
+    /// A node that validates a removal knows of all earlier ones, as `metadata-lists` checks.
+    RemovalsAgreed,
     /// Assumption: a disk fails only before the first node removal, or after the data has been
     /// re-replicated.
     NoFailureBeforeCopying,
-    /// Assumption: a node that validates a removal already knows of all earlier removals.
-    RemovalsSpreadFirst,
     /// Assumption: `recover` is not run on a node that was removed without its knowledge.
     NoRecoveryFromRemoved,
 }
@@ -157,7 +157,7 @@ impl Removal {
                 continue;
             }
             let knows = |at: &usize| earlier & !removed(&state.lists[*at]) == 0;
-            for at in each(group).filter(|at| knows(at) || self.lacks(Rule::RemovalsSpreadFirst)) {
+            for at in each(group).filter(|at| knows(at) || self.lacks(Rule::RemovalsAgreed)) {
                 let was_heard = group & 1 << named != 0;
                 let remove = |replaces| Action::Remove { at, named, replaces, was_heard };
                 actions.extend([false, true].map(remove));
@@ -307,7 +307,7 @@ pub(super) fn systems() -> [System; 4] {
         ("a removed node goes on serving", Rule::StopWhenRemoved, KEPT),
         ("an older file undoes a removal", Rule::MergeOlderFile, KEPT),
         ("a disk fails between removal and copy", Rule::NoFailureBeforeCopying, KEPT),
-        ("a removal does not know of the last", Rule::RemovalsSpreadFirst, KEPT),
+        ("a removal does not know of the last", Rule::RemovalsAgreed, KEPT),
         ("recover runs on a removed node", Rule::NoRecoveryFromRemoved, KEPT),
     ];
     let of_sole = [("the last copy is removed", Rule::Heed(Objection::Needed), KEPT)];

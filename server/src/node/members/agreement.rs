@@ -1,6 +1,7 @@
 //! Adds and removes nodes by consensus, so that each such change is checked with all earlier ones.
 //!
 //! Below feature level 4 there is no metadata, and the node that checks a change decides alone.
+//! So it does once an operator has given up chain 1, whose coordinators are the voters.
 
 use super::{Membership, note};
 use crate::config::NodeConfig;
@@ -18,7 +19,9 @@ const ATTEMPTS: usize = 8;
 impl Membership {
     /// Returns whether changes of the list are agreed. An unencrypted cluster only has its file.
     pub(super) fn has_agreed_list(&self) -> bool {
-        self.metadata.current().version > 0 && self.cluster().sealed
+        self.metadata.current().version > 0
+            && !self.metadata.are_voters_given_up()
+            && self.cluster().sealed
     }
 
     /// Returns whether a list adds a node to this one's, or removes one.
@@ -60,10 +63,11 @@ impl Membership {
                 return Ok(());
             }
             if !self.metadata.reaches_voters() {
+                let first = self.cluster().name_of(1);
                 return Err(format!(
-                    "{NOT_AGREED}, because no majority of the coordinators of {} answers: start \
-                     them, or run `chainring recover` if they are lost for good",
-                    self.cluster().name_of(1)
+                    "{NOT_AGREED}, because no majority of the coordinators of {first} answers: \
+                     start them. If they are lost, run `chainring recover`, with --accept-loss if \
+                     none of its nodes is left"
                 ));
             }
             let list = List { version: metadata.list.version, text: changed.to_text() };
@@ -85,14 +89,20 @@ impl Membership {
         self.fit(&state, &state.file, &merged).map(drop)
     }
 
-    /// Forgets the nodes of the last chain, unless the chain with this replica is gone already.
+    /// Forgets the nodes of the last chain, unless the chain with this replica is gone already, or
+    /// `is_due` no longer holds.
     ///
     /// # Errors
     /// As [`Self::agree`], and if another chain has been added.
-    pub async fn forget_chain(&self, chain: u32, replica: u32) -> Result<(), String> {
+    pub async fn forget_chain(
+        &self,
+        chain: u32,
+        replica: u32,
+        is_due: impl Fn() -> bool,
+    ) -> Result<(), String> {
         let without_chain = |known: &Members| {
             let applied = self.lock().applied.clone();
-            if applied.cluster().has_removed_chain(chain, replica) {
+            if applied.cluster().has_removed_chain(chain, replica) || !is_due() {
                 return Ok(known.clone());
             }
             let mut rest = applied.without_chain(chain)?.members();

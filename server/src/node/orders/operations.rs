@@ -6,7 +6,9 @@ use crate::resp::MembershipRequest;
 use chainring_commands::internal::task::Wish;
 use chainring_commands::move_state::Mode;
 use chainring_model::coordinator::View as _;
-use chainring_model::internal::metadata::{Goal, Group, Operation, Order};
+use chainring_model::internal::metadata::{
+    Goal, Group, Metadata, Operation, Order, Outcome, Stage, Standing,
+};
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 
@@ -38,6 +40,7 @@ impl<P: Operate> Context<P> {
                 least,
                 is_settled: view.is_settled(),
                 silent,
+                unsteady: BTreeSet::new(),
                 is_leaving,
             })
         })
@@ -61,6 +64,36 @@ impl<P: Operate> Context<P> {
                 {
                     self.request(&view, wanted);
                 }
+            }
+        }
+    }
+
+    /// Refuses a direct order to join that an operation would undo. Once the node has been told to
+    /// leave, the operation notices such an order and ends.
+    pub fn check_join(&self) -> Result<(), String> {
+        let shared = &self.members.metadata;
+        let own = Goal::Leave(self.node.coordinator_actor());
+        let undoes = |it: &Operation| it.goal == own && it.stage == Stage::Begun;
+        if shared.current().operations.running.iter().any(undoes) && !shared.are_voters_given_up() {
+            return Err("its `leave` has just begun, and only a majority of the coordinators of \
+                        chain 1, or of the ring, can cancel that: try again"
+                .into());
+        }
+        Ok(())
+    }
+
+    /// Logs how the operations of this node's chain or ring have ended in a new version, since
+    /// their commands may be gone.
+    pub fn log_outcomes(&self, before: &Metadata, after: &Metadata) {
+        for operation in before.operations.running.iter().filter(|it| it.chain == self.node.chain) {
+            let command = self.command_of(operation);
+            match after.operations.standing(operation.id) {
+                Some(Standing::Running(_)) => {}
+                Some(Standing::Ended(Outcome::Done)) => info!(command, "a command is done"),
+                Some(Standing::Ended(outcome)) => {
+                    warn!(command, ?outcome, "a command has ended without reaching its goal");
+                }
+                _ => warn!(command, "a command was dropped: run it again if it is still needed"),
             }
         }
     }

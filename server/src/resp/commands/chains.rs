@@ -13,7 +13,6 @@ use chainring_commands::move_state::{ChainsStatus, Mode, Outcome, Role, Status};
 use chainring_commands::mover::Wish;
 use chainring_commands::shard_map::{PREFIX_BYTES, Selection};
 use chainring_model::internal::metadata::{Metadata, Outcome as Ended, Request, Standing, Update};
-use futures_util::future::join;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -125,10 +124,12 @@ pub(super) const ACCEPTLOSS: Command = Command {
     name: "ACCEPTLOSS",
     arity: 2,
     flags: ADMIN,
-    summary: "Makes this node use recovered chains although another chain does not answer. \
-        `chainring recover --accept-loss` does this at all nodes.",
+    summary: "Makes this node use recovered chains although another chain does not answer, and \
+        change nodes without the coordinators of chain 1 until they answer. `chainring recover --accept-loss` does this at all nodes.",
     run: |call| {
-        of_chains(call)?.node().accept_loss();
+        let executor = of_chains(call)?;
+        executor.node().accept_loss();
+        executor.node().metadata().give_up_voters();
         Ok(Action::Reply(Reply::OK))
     },
     ..ROW
@@ -137,8 +138,8 @@ pub(super) const ACCEPTLOSS: Command = Command {
 pub(super) const ONLY_SLOTS: Reply =
     Reply::error("ERR in cluster mode only slots move: name no database or prefix");
 
-/// How long a cancelled task may take to end.
-const ENDING: Duration = Duration::from_secs(3);
+/// How long the voters may take to cancel a task, and that task to end.
+const ENDING: Duration = Duration::from_secs(2);
 
 const NO_ANSWER: Reply =
     Reply::error("UNKNOWN a chain has not answered: see `chainring status`, and try again");
@@ -206,12 +207,11 @@ async fn place(executor: &Executor, wish: Wish) -> Option<Reply> {
 /// Cancels the task, so that it orders no further move, and the move that is running.
 async fn cancel(executor: &Executor) -> Option<Reply> {
     let metadata = executor.node().metadata();
-    let Some(id) = metadata.current().operations.task.as_ref().map(|task| task.id) else {
-        return cancel_move(executor).await;
-    };
+    let task = metadata.current().operations.task.as_ref().map(|task| task.id);
     // The move itself needs only its source, and is cancelled even without the voters.
-    let cancel_task = timeout(ENDING, metadata.submit(Request::Operate(Update::CancelTask(id))));
-    let (_, reply) = join(cancel_task, cancel_move(executor)).await;
+    let reply = cancel_move(executor).await;
+    let Some(id) = task.filter(|_| !matches!(reply, Some(Reply::Error(_)))) else { return reply };
+    _ = timeout(ENDING, metadata.submit(Request::Operate(Update::CancelTask(id)))).await;
     let mut versions = metadata.subscribe();
     let has_ended = |it: &Arc<Metadata>| it.operations.task.as_ref().is_none_or(|it| it.id != id);
     _ = timeout(ENDING, versions.wait_for(has_ended)).await;

@@ -6,6 +6,7 @@ use super::chains::{ONLY_SLOTS, ROW as OF_CHAINS, of_chains};
 use super::restore::{NO_ANSWER, number, with_metadata};
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult};
 use crate::resp::executor::Executor;
+use crate::resp::metadata::WITHOUT_VOTERS;
 use crate::resp::syntax::{Argument, Kind};
 use chainring_commands::Reply;
 use chainring_commands::internal::task::Wish;
@@ -76,6 +77,9 @@ fn begin_change(call: &mut Call<'_>) -> CommandResult {
             return Err(MALFORMED);
         }
         _ => {}
+    }
+    if executor.node().metadata().are_voters_given_up() {
+        return Err(Reply::Error(format!("ERR {WITHOUT_VOTERS}").into()));
     }
     let group = executor.node().group_with(&nodes).filter(|group| group.epoch >= epoch);
     let unknown = Reply::error("TRYAGAIN this node does not know that view or those nodes yet");

@@ -56,7 +56,8 @@ async fn advance(node: &Context<ChainProtocol>, executor: &Executor, task: &Task
     if let Next::Forget { is_running } = next {
         let (chain, replica) = removed?;
         sleep(if is_running { DRAINING } else { Duration::ZERO }).await;
-        let refusal = node.members.forget_chain(chain, replica).await.err();
+        let is_due = || node.members.metadata.current().operations.task.as_ref() == Some(task);
+        let refusal = node.members.forget_chain(chain, replica, is_due).await.err();
         next = progress.refuse(refusal.filter(|why| !why.contains(NOT_AGREED))?);
     }
     let (progress, is_last) = match next {

@@ -47,9 +47,7 @@ fn check_node(record: &Record, id: u32, node: &Node) -> Option<String> {
     let removals = Vec::from_iter(taken.iter().filter(|it| asks(it) == Some(Wish::Removed)));
     let view = record.view(node.chain)?;
     let is_member = view.members.contains(&id);
-    // A paused `chains remove` may report the removal of an earlier chain with this number.
-    let knew_it = |it: &Command| !it.is("chains") || node.listed.began <= it.span.began;
-    if let Some(removal) = removals.iter().find(|it| it.code == Some(0) && knew_it(it)) {
+    if let Some(removal) = removals.iter().find(|it| it.code == Some(0)) {
         let runs = node.processes.last().is_some_and(|it| it.contains(record.ended));
         let has_role = !removal.is("chains") && (is_member || view.coordinators.contains(&id));
         let finding = format!("a removed node stays: node {id}, after {removal}");
