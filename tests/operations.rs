@@ -149,7 +149,7 @@ fn no_node_is_added_or_removed_without_the_voters() {
     eventually("it misses the voters", || {
         node.tell(&list).unwrap_err().contains("no majority of the coordinators of chain 1")
     });
-    assert!(cluster.operate("join --chain 2").unwrap_err().contains("has not agreed"));
+    assert!(cluster.operate("join --chain 2").unwrap_err().contains("--accept-loss"));
     assert_eq!(file(&cluster).nodes.len(), 6);
     cluster.restart(first[0]);
     eventually("it is agreed", || node.tell(&list).is_ok());
@@ -191,9 +191,6 @@ fn a_chain_is_repaired_once_the_first_one_is_given_up() {
     let mut cluster = Cluster::made(&["--nodes", "6", "--chains", "2"]);
     submit(&cluster, 3, 1, &format!(r#"{{"Stay":{}}}"#, actor(&cluster, 3)));
     [0, 1, 2, 5].into_iter().for_each(|node| cluster.kill(node));
-    eventually("it advises", || {
-        cluster.operate("replace 6").unwrap_err().contains("--accept-loss")
-    });
     cluster.operate("recover --accept-loss --yes").unwrap();
     assert!(cluster.operate("replace 6").unwrap().contains("node 7 replaces node 6"));
     assert!(cluster.operate("coordinators 4").unwrap().contains(": node 4\n"));

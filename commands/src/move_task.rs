@@ -1,10 +1,10 @@
 //! Decides the next step of an operator's *task*: moves of keys from any number of chains, which
 //! may end with the removal of their source.
 //!
-//! The cluster's metadata holds the [`Wish`] and the [`Progress`], and the head of chain 0 takes the
-//! steps. An earlier head may still take steps by an old progress. So a move is saved before it is
-//! ordered, and the task goes on only once chain 0 has had that order or another one. Chain 0 then
-//! ignores a late copy of it.
+//! The cluster's metadata holds the [`Wish`] and the [`Progress`], and the head of chain 0 takes
+//! the steps. An earlier head may still take steps by an old progress. So a move is saved before it
+//! is ordered, and the task goes on only once chain 0 has had that order or another one. Chain 0
+//! then ignores a late copy of it.
 //!
 //! **These are stored formats**, in bincode's standard configuration. Chains are numbered from 0.
 

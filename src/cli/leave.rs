@@ -15,6 +15,7 @@ use chainring::config::{Cluster, NodeConfig, Protocol};
 use chainring_model::internal::metadata::{Goal, Outcome, Stage, Standing, odd};
 use clap::Args;
 use look::Look;
+use serde_json::Value;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -137,7 +138,8 @@ pub fn bring_back(cluster: &Cluster, id: u32) -> Result<(), String> {
 /// Sends a node the order `word`, which is `JOIN` or `LEAVE`.
 pub fn belong(cluster: &Cluster, id: u32, word: &str) -> Result<(), String> {
     let node = cluster.node(id).map_err(|error| error.to_string())?;
-    status::order(cluster, node, &[word]).map_err(|why| explain(id, Untaken::Silent(why)))
+    status::probe::<Value>(cluster, node).map_err(|it| explain(id, Untaken::Silent(it.why)))?;
+    status::tell(cluster, node, &[word]).map_err(|why| explain(id, Untaken::Refused(why)))
 }
 
 fn explain(id: u32, untaken: Untaken) -> String {

@@ -11,10 +11,11 @@
 
 use crate::cli::common::Where;
 use crate::cli::common::chains::{self, OLD_PLACEMENT, Refusal, command};
+use crate::cli::common::members::UNTIL_SILENT;
 use crate::cli::coordinators::group::{AGAIN, Group, is_running};
 use crate::cli::me;
 use crate::cli::status::{self, Report, RingReport};
-use chainring::config::{Cluster, Protocol};
+use chainring::config::{Cluster, NodeConfig, Protocol};
 use chainring_commands::Level;
 use chainring_model::coordinator::RECOVERY_GAP;
 use chainring_model::internal::metadata::odd;
@@ -165,16 +166,34 @@ fn accept_loss(cluster: &Cluster, is_sure: bool) -> Result<ExitCode, String> {
     }
     let answering = status::answering(cluster);
     for node in &cluster.nodes {
-        match chains::ask::<()>(cluster, node, &command("ACCEPTLOSS")) {
-            Err(Refusal::Silent(why)) if answering.contains(&node.replica()) => {
-                return Err(format!("{why}. It runs, and still waits: run this again"));
-            }
-            Ok(()) | Err(Refusal::Silent(_) | Refusal::Old) => {}
-            Err(refusal) => return Err(format!("node {}: {}", node.id, refusal.why())),
+        let runs = answering.contains(&node.replica());
+        tell(cluster, node, runs, "ACCEPTLOSS")?;
+        if is_first_lost {
+            tell(cluster, node, runs, "GIVEUPVOTERS")?;
         }
     }
     say!("The running nodes use all chains that answer. Repeat this for nodes that start later.");
     Ok(ExitCode::SUCCESS)
+}
+
+/// Sends a subcommand to a node, which has to take it if it `runs`. It may need a moment to miss
+/// the nodes that this program misses.
+fn tell(cluster: &Cluster, node: &NodeConfig, runs: bool, name: &str) -> Result<(), String> {
+    let start = Instant::now();
+    loop {
+        match chains::ask::<()>(cluster, node, &command(name)) {
+            Err(Refusal::Silent(why)) if runs => {
+                return Err(format!("{why}. It runs, and still waits: run this again"));
+            }
+            Ok(()) | Err(Refusal::Silent(_) | Refusal::Old) => return Ok(()),
+            Err(Refusal::Error(code, _))
+                if code == "TRYAGAIN" && start.elapsed() < UNTIL_SILENT =>
+            {
+                std::thread::sleep(AGAIN);
+            }
+            Err(refusal) => return Err(format!("node {}: {}", node.id, refusal.why())),
+        }
+    }
 }
 
 /// Returns whether an interrupted run may have imposed the coordinators: the epoch has jumped, they

@@ -1,5 +1,5 @@
-//! The table of commands, on three chains in memory whose move is stopped at each step. One chain is
-//! empty and down, and the server has not heard of any move.
+//! The table of commands, on three chains in memory whose move is stopped at each step. One chain
+//! is empty and down, and the server has not heard of any move.
 
 use super::spanning::{call, creation, rows};
 use crate::any_node::key_of_chain;

@@ -2,8 +2,9 @@
 //!
 //! A command reads the view in one step, and acts in a later one. The coordinators are a stand-in,
 //! which changes the view atomically. They may remove any member while enough remain, as if they
-//! suspected it, and they add any node that was not told to leave. From feature level 4 on, the node
-//! that leaves takes a command's steps, and hands its role on last: see [`operations`](super::operations).
+//! suspected it, and they add any node that was not told to leave. From feature level 4 on, the
+//! node that leaves takes a command's steps, and hands its role on last: see
+//! [`operations`](super::operations).
 
 use super::System;
 use chainring_model::leave::{Place, Seen, Step, next_step};

@@ -62,8 +62,8 @@ pub(super) fn systems() -> Vec<System> {
     );
     let lists = System::new(
         "metadata-lists",
-        "3 voters; 2 commands that exclude each other add or remove nodes; 1 exchange is held back, \
-         and 1 node is cut off or restarts",
+        "3 voters; 2 commands that exclude each other add or remove nodes; 1 exchange is held \
+         back, and 1 node is cut off or restarts",
         Agreement::<Lists>::lacking,
         &[("a change of the nodes is checked only once", Rule::ChecksAgain, lists::ONE_CHANGE)],
     );

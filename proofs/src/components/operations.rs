@@ -1,8 +1,8 @@
 //! Several commands change the members and coordinators of a chain at once, as
 //! [operations](chainring_model::internal::metadata::Operations).
 //!
-//! Consensus is atomic here: the `metadata` models check it for versions, and the chain's models for
-//! views. One node may keep an old version or an old view for any time. A request to change the
+//! Consensus is atomic here: the `metadata` models check it for versions, and the chain's models
+//! for views. One node may keep an old version or an old view for any time. A request to change the
 //! coordinators takes effect at any time in its epoch. No command takes a step after its first, so
 //! killing or pausing one changes nothing.
 
@@ -28,8 +28,8 @@ const ONE_OUTCOME: &str = "each operation ends once, and all end";
 pub(super) fn system() -> System {
     System::new(
         "operations-members",
-        "4 members, 1 or 3 coordinators; 2 or 3 of `leave`, `join --id` and `coordinators` at once; \
-         1 node has an old version or view",
+        "4 members, 1 or 3 coordinators; 2 or 3 of `leave`, `join --id` and `coordinators` at \
+         once; 1 node has an old version or view",
         |lacks| Changes { lacks },
         &[
             ("coordinators are changed before that is agreed", Rule::AgreesFirst, QUIET),

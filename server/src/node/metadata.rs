@@ -1,6 +1,8 @@
 //! Runs the node's [`MetadataActor`]: supplies what it observes, saves its store, carries its
 //! messages, and publishes its version.
 
+mod silences;
+
 use super::context::{Context, Operate};
 use super::members::{MetadataStore, load_metadata, note, save_metadata};
 use super::topics::{Listener, METADATA};
@@ -12,9 +14,10 @@ use chainring_model::internal::metadata::{
 };
 use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
+use silences::Silences;
 use stateright::actor::{Actor as _, Command, Id, Out};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -26,13 +29,6 @@ const MESSAGE_BYTES: usize = 256 << 10;
 
 /// The pause after a save has failed, as on a full disk.
 const RETRY: Duration = Duration::from_secs(1);
-
-/// How long a node of an unencrypted cluster may be unheard before it counts as silent.
-const SILENCE: Duration = Duration::from_millis(2500);
-
-/// How long a node is unsteady after it has begun or ceased to answer. Nodes that have lost their
-/// power together do not start at the same moment.
-const UNSTEADY: Duration = Duration::from_secs(10);
 
 /// The number of voters where a chain or ring has no coordinators.
 const FIXED_VOTERS: usize = 3;
@@ -99,7 +95,7 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
             Some((peer, msg)) = heard.recv() => {
                 let src = node.with_roster(|it| Some(it.node(peer).ok()?.coordinator_actor()));
                 if let Some(src) = src {
-                    host.heard.insert(src, Instant::now());
+                    host.silences.hear(src);
                     actor.on_msg(id, &mut state, src, msg, &mut out);
                 }
                 continue;
@@ -124,10 +120,7 @@ struct Host<'a, P: Operate> {
     /// The actor's messages to itself.
     own: VecDeque<Msg>,
     rounds: usize,
-    /// When each listed node was last heard, or else first listed.
-    heard: BTreeMap<Id, Instant>,
-    /// Whether each node of this node's chain or ring is silent, and since when that is so.
-    silences: BTreeMap<Id, (bool, Instant)>,
+    silences: Silences,
 }
 
 impl<'a, P: Operate> Host<'a, P> {
@@ -137,8 +130,7 @@ impl<'a, P: Operate> Host<'a, P> {
             timers: BTreeMap::new(),
             own: VecDeque::new(),
             rounds: 0,
-            heard: BTreeMap::new(),
-            silences: BTreeMap::new(),
+            silences: Silences::default(),
         }
     }
 
@@ -155,8 +147,11 @@ impl<'a, P: Operate> Host<'a, P> {
         });
         let nodes = members.listed_zones();
         let listed = Vec::from_iter(nodes.keys().copied());
-        let silent = self.silent(&listed);
-        let unsteady = self.unsteady(&silent);
+        let own = &self.node.node;
+        self.silences.hear(own.coordinator_actor());
+        let silent = self.silences.silent(&listed, self.node.answering());
+        let of_chain = self.node.with_roster(|cluster| cluster.coordinator_actors(own.chain));
+        let unsteady = self.silences.unsteady(&of_chain, &silent);
         let observed = Observed {
             nodes,
             removed,
@@ -170,33 +165,6 @@ impl<'a, P: Operate> Host<'a, P> {
         let in_turn = Vec::from_iter(listed.get(self.rounds % listed.len().max(1)).copied());
         let is_sealed = self.node.with_roster(|cluster| cluster.sealed);
         Actor::new(observed, if is_sealed { in_turn } else { listed })
-    }
-
-    /// Returns the listed nodes that do not answer. An unencrypted cluster has no handshakes that
-    /// would tell, so there each node asks all others in each round.
-    fn silent(&mut self, listed: &[Id]) -> BTreeSet<Id> {
-        self.heard.retain(|node, _| listed.contains(node));
-        self.heard.insert(self.node.node.coordinator_actor(), Instant::now());
-        let answering = self.node.answering();
-        let is_silent = |node: &Id| match &answering {
-            Some(answering) => !answering.contains(node),
-            None => self.heard.entry(*node).or_insert_with(Instant::now).elapsed() > SILENCE,
-        };
-        listed.iter().copied().filter(is_silent).collect()
-    }
-
-    /// See [`Group::unsteady`].
-    fn unsteady(&mut self, silent: &BTreeSet<Id>) -> BTreeSet<Id> {
-        let chain = self.node.node.chain;
-        let of_chain =
-            |it: &Cluster| it.nodes_of(chain).map(NodeConfig::coordinator_actor).collect();
-        let nodes: Vec<Id> = self.node.with_roster(of_chain);
-        self.silences.retain(|node, it| nodes.contains(node) && it.0 == silent.contains(node));
-        let is_unsteady = |node: &Id| {
-            let now = (silent.contains(node), Instant::now());
-            self.silences.entry(*node).or_insert(now).1.elapsed() < UNSTEADY
-        };
-        nodes.into_iter().filter(is_unsteady).collect()
     }
 
     /// Returns the nodes that are to be the voters, unless the node has only a placeholder view.

@@ -79,9 +79,10 @@ impl SharedMetadata {
     }
 
     /// Lets nodes and coordinators change as without metadata, until the voters answer or this node
-    /// restarts.
-    pub(super) fn give_up_voters(&self) {
+    /// restarts. Returns `false` if they answer now.
+    pub(super) fn give_up_voters(&self) -> bool {
         self.are_voters_given_up.store(!self.reaches_voters(), Relaxed);
+        self.are_voters_given_up()
     }
 
     pub fn are_voters_given_up(&self) -> bool {

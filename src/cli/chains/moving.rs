@@ -111,8 +111,8 @@ fn move_keys(cluster: &Cluster, wish: &Wish) -> Result<(), String> {
     unmoved.iter().flatten().for_each(|keys| say!("Chain {to} has {keys} already."));
     if before.is_cluster_mode && !before.map.owners(&Selection::ALL).contains(&wish.target) {
         say!(
-            "These are the first slots of chain {to}. Running cluster clients must reconnect before \
-             they count, scan or flush keys, or they leave that chain out."
+            "These are the first slots of chain {to}. Running cluster clients must reconnect \
+             before they count, scan or flush keys, or they leave that chain out."
         );
     }
     let (_, after) = chains::status(cluster).map_err(Refusal::why)?;

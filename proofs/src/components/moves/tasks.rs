@@ -28,8 +28,8 @@ const ENDS: &str = "each task ends";
 pub(super) fn system() -> System {
     System::new(
         "move-tasks",
-        "2 chains; a move of 2 prefixes, a removal of the target and 1 cancellation; 1 earlier head \
-         has an old progress; the target may be down",
+        "2 chains; a move of 2 prefixes, a removal of the target and 1 cancellation; 1 earlier \
+         head has an old progress; the target may be down",
         |lacks| Tasks { lacks },
         &[
             ("a move is ordered before that is agreed", Rule::SavesFirst, QUIET),

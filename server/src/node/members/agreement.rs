@@ -4,7 +4,6 @@
 //! So it does once an operator has given up chain 1, whose coordinators are the voters.
 
 use super::{Membership, note};
-use crate::config::NodeConfig;
 use crate::members::{Members, NOT_AGREED};
 use chainring_model::internal::metadata::{List, Request};
 use std::time::Duration;
@@ -71,10 +70,8 @@ impl Membership {
                 ));
             }
             let list = List { version: metadata.list.version, text: changed.to_text() };
-            if !matches!(
-                timeout(PATIENCE, self.metadata.submit(Request::List(list))).await,
-                Ok(Some(_))
-            ) {
+            let decided = timeout(PATIENCE, self.metadata.submit(Request::List(list))).await;
+            if decided.ok().flatten().is_none() {
                 break;
             }
         }
@@ -106,7 +103,7 @@ impl Membership {
                 return Ok(known.clone());
             }
             let mut rest = applied.without_chain(chain)?.members();
-            applied.cluster().nodes_of(chain).for_each(|node: &NodeConfig| rest.forget(node));
+            applied.cluster().nodes_of(chain).for_each(|node| rest.forget(node));
             self.check_fit(&rest).map(|()| rest)
         };
         self.agree(without_chain).await

@@ -1,7 +1,7 @@
 //! `CHAINRING`: a node's status and backups, and operators' requests to change the membership.
 
 use super::backup::BACKUP;
-use super::chains::{ACCEPTLOSS, ALLCHAINS, CANCELMOVE, CHAINS, CLOSECHAIN, MOVE};
+use super::chains::{ACCEPTLOSS, ALLCHAINS, CANCELMOVE, CHAINS, CLOSECHAIN, GIVEUPVOTERS, MOVE};
 use super::operations::{BEGINCHANGE, BEGINTASK, OUTCOME};
 use super::restore::{BEGINRESTORE, ENDRESTORE, LASTRESTORE, USERESTORE};
 use crate::resp::MembershipRequest;
@@ -35,6 +35,7 @@ pub(super) const CHAINRING: Command = Command {
         CLOSECHAIN,
         ALLCHAINS,
         ACCEPTLOSS,
+        GIVEUPVOTERS,
         BEGINCHANGE,
         BEGINTASK,
         OUTCOME,

@@ -124,15 +124,24 @@ pub(super) const ACCEPTLOSS: Command = Command {
     name: "ACCEPTLOSS",
     arity: 2,
     flags: ADMIN,
-    summary: "Makes this node use recovered chains although another chain does not answer, and \
-        change nodes without the coordinators of chain 1 until they answer. `chainring recover --accept-loss` does this at all nodes.",
+    summary: "Makes this node use recovered chains although another chain does not answer. \
+        `chainring recover --accept-loss` does this at all nodes.",
     run: |call| {
-        let executor = of_chains(call)?;
-        executor.node().accept_loss();
-        executor.node().metadata().give_up_voters();
+        of_chains(call)?.node().accept_loss();
         Ok(Action::Reply(Reply::OK))
     },
     ..ROW
+};
+
+pub(super) const GIVEUPVOTERS: Command = Command {
+    name: "GIVEUPVOTERS",
+    summary: "Makes this node take changes of nodes without the coordinators of chain 1, until \
+        they answer. `chainring recover --accept-loss` does this if that chain is lost.",
+    run: |call| match of_chains(call)?.node().metadata().give_up_voters() {
+        true => Ok(Action::Reply(Reply::OK)),
+        false => Err(Reply::error("TRYAGAIN it still hears most coordinators of chain 1")),
+    },
+    ..ACCEPTLOSS
 };
 
 pub(super) const ONLY_SLOTS: Reply =
@@ -210,7 +219,7 @@ async fn cancel(executor: &Executor) -> Option<Reply> {
     let task = metadata.current().operations.task.as_ref().map(|task| task.id);
     // The move itself needs only its source, and is cancelled even without the voters.
     let reply = cancel_move(executor).await;
-    let Some(id) = task.filter(|_| !matches!(reply, Some(Reply::Error(_)))) else { return reply };
+    let Some(id) = task else { return reply };
     _ = timeout(ENDING, metadata.submit(Request::Operate(Update::CancelTask(id)))).await;
     let mut versions = metadata.subscribe();
     let has_ended = |it: &Arc<Metadata>| it.operations.task.as_ref().is_none_or(|it| it.id != id);
@@ -243,7 +252,8 @@ async fn cancel_move(executor: &Executor) -> Option<Reply> {
     let ownership = executor.step(plan.source, &cancel).await?.status.ownership;
     Some(if ownership.map == plan.after {
         Reply::error(
-            "ERR the source has given the keys up already: let the move end, and move them back",
+            "ERR the source has given the keys up already: let the move end, and move them back. \
+             Its command takes no further step",
         )
     } else if ownership.has_left(plan.number()) {
         Reply::Integer(plan.number().into())

@@ -62,7 +62,7 @@ fn standing(metadata: &Metadata, id: u64) -> Reply {
 }
 
 fn json<T: DeserializeOwned>(call: &Call<'_>, at: usize) -> Result<T, Reply> {
-    let text = Some(&call.words[at][..]).filter(|text| text.len() <= JSON_BYTES);
+    let text = Some(call.words[at]).filter(|text| text.len() <= JSON_BYTES);
     text.and_then(|text| serde_json::from_slice(text).ok()).ok_or(MALFORMED)
 }
 

@@ -21,8 +21,11 @@ const DRAINING: Duration = Duration::from_secs(3);
 
 /// Carries out the cluster's tasks until the node stops.
 pub(super) async fn run(node: Arc<Context<ChainProtocol>>, executor: Executor) {
+    if node.node.chain != 1 {
+        return;
+    }
     let mut versions = node.members.metadata.subscribe();
-    while node.node.chain == 1 {
+    loop {
         let running = versions.wait_for(|it| it.operations.task.is_some()).await;
         let Some(task) = running.ok().and_then(|it| it.operations.task.clone()) else { return };
         if !executor.node().is_head() || advance(&node, &executor, &task).await.is_none() {
