@@ -29,11 +29,11 @@ pub(super) fn system() -> System {
     System::new(
         "operations-members",
         "4 members, 1 or 3 coordinators; 2 or 3 of `leave`, `join --id` and `coordinators` at \
-         once; 1 node has an old version or view",
+         once; 1 node has an old version or view, or is suspected",
         |lacks| Changes { lacks },
         &[
             ("coordinators are changed before that is agreed", Rule::AgreesFirst, QUIET),
-            ("an operation ends before its last change", Rule::AwaitsChange, LEFT),
+            ("an operation ends before its last change", Rule::AwaitsChange, QUIET),
             ("a refused operation is not withdrawn", Rule::Withdraws, NO_REQUEST),
         ],
     )
@@ -98,7 +98,8 @@ struct World {
     /// The coordinators that are requested in this epoch.
     requested: BTreeSet<BTreeSet<Id>>,
     lag: Option<Lag>,
-    may_lag: bool,
+    /// Whether a node may still fall behind, or be suspected.
+    may_fail: bool,
     has_changed_unasked: bool,
 }
 
@@ -110,6 +111,8 @@ enum Action {
     Toggle(usize),
     Seat(BTreeSet<Id>),
     FallBehind(usize),
+    /// The coordinators remove the last node, which no command has told to leave.
+    Suspect,
     LearnVersion,
     LearnView,
 }
@@ -214,7 +217,11 @@ impl World {
             Action::FallBehind(node) => {
                 let operations = Some(self.operations.clone());
                 self.lag = Some(Lag { node, operations, view: Some(self.view.clone()) });
-                self.may_lag = false;
+                self.may_fail = false;
+            }
+            Action::Suspect => {
+                self.take(Action::Toggle(NODES - 1), lacks);
+                self.may_fail = false;
             }
             Action::LearnVersion => self.lag.iter_mut().for_each(|lag| lag.operations = None),
             Action::LearnView => self.lag.iter_mut().for_each(|lag| lag.view = None),
@@ -275,7 +282,7 @@ impl Model for Changes {
             told: [false; NODES],
             requested: BTreeSet::new(),
             lag: None,
-            may_lag: CASES[case].2.len() < 3,
+            may_fail: CASES[case].2.len() < 3,
             has_changed_unasked: false,
         };
         (0..CASES.len()).map(first).collect()
@@ -285,7 +292,9 @@ impl Model for Changes {
         let waiting = (0..world.commands().len()).filter(|index| !world.begun.contains(index));
         actions.extend(waiting.map(Action::Begin));
         actions.extend((0..NODES).map(Action::Round).chain(world.decisions()));
-        actions.extend((0..2).filter(|_| world.may_lag).map(Action::FallBehind));
+        actions.extend((0..2).filter(|_| world.may_fail).map(Action::FallBehind));
+        let has_spare = world.view.members.len() > CASES[world.case].1;
+        actions.extend((world.may_fail && has_spare).then_some(Action::Suspect));
         actions.extend([Action::LearnVersion, Action::LearnView]);
     }
 
