@@ -227,6 +227,7 @@ fn silent_voters_are_replaced_only_by_other_coordinators_of_a_newer_view() {
         (voters(3, &[0]), ids(&[1]), ids(&[2]), (false, true)),
         (voters(3, &[0]), ids(&[]), ids(&[2]), (true, false)),
         (voters(2, &[0]), ids(&[]), ids(&[1, 2]), (false, false)),
+        (voters(2, &[0]), ids(&[1, 2]), ids(&[]), (false, true)),
         (voters(3, &[0, 1, 2]), ids(&[]), ids(&[1, 2]), (false, false)),
     ] {
         let observed = Observed { coordinators, removed, silent, ..observed() };

@@ -111,6 +111,8 @@ fn a_role_goes_to_a_running_member_and_the_coordinators_stay_an_odd_number() {
         (vec![], unsteady(&[1, 2, 3], group(&[3], &[1, 2, 3])), "[1, 3]"),
         (vec![], unsteady(&[1, 3, 5], group(&[3, 5], &[1, 3, 5])), "[1, 3]"),
         (vec![], unsteady(&[4], group(&[3, 5], &[1])), "[3]"),
+        (vec![], unsteady(&[2], silent(&[4, 5], group(&[2], &[1, 4, 5]))), "[1, 2, 5]"),
+        (vec![], unsteady(&[1], silent(&[1], group(&[3, 5], &[1, 3, 5]))), "[1, 3]"),
         (vec![], unsteady(&[3], silent(&[3], group(&[3], &[1]))), ""),
         (vec![seat(&[1, 3, 5], &[])], unsteady(&[1], group(&[3], &[1])), "End(Unfit(Id(1)))"),
         (vec![], group(&[3, 5], &[1]), "[3]"),
