@@ -75,8 +75,8 @@ pub fn run(args: ChainsArgs) -> Result<ExitCode, String> {
 fn add(args: &AddArgs) -> Result<(), String> {
     let file = &args.cluster.file();
     let change = Change::begin(file)?;
-    if change.cluster().protocol == Protocol::Chain {
-        chains::await_gateways(change.cluster())
+    if change.file.protocol == Protocol::Chain {
+        chains::await_gateways(&change.file)
             .map_err(|why| format!("no chain was added, because of {why}"))?;
     }
     let given = if args.machines.is_empty() { Vec::new() } else { args.machines.nodes(1, 1)? };
@@ -90,11 +90,11 @@ fn add(args: &AddArgs) -> Result<(), String> {
     }
     let (is_local, given) = (given.is_empty(), given.into_iter().map(|(_, addresses)| addresses));
     let mut addresses: Vec<_> = match is_local {
-        true => on_this_machine(change.cluster(), args.machines.zones_of(count)?)?,
+        true => on_this_machine(&change.file, args.machines.zones_of(count)?)?,
         false => given.collect(),
     };
     let tuning = change.file.tuning();
-    addresses.iter_mut().try_for_each(|it| zones::fit(it, None, (change.cluster(), tuning)))?;
+    addresses.iter_mut().try_for_each(|it| zones::fit(it, None, (&change.file, tuning)))?;
     addresses.iter().try_for_each(|new| check_ports(&change.file, new))?;
     let grown = add_chain(file, &change.file, addresses, coordinators, is_local)?;
     let told = change.commit(&grown)?;

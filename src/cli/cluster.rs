@@ -9,6 +9,7 @@ use crate::cli::common::plan::{Plan, ProtocolName, copies};
 use crate::cli::common::unoptimized;
 use crate::cli::status;
 use chainring::config::{Cluster, NodeConfig};
+use chainring::internal::ClusterFile;
 use chainring::local::processes::{How, Processes};
 use chainring::members::Members;
 use chainring::node::stores;
@@ -187,7 +188,7 @@ fn start<'a>(
 }
 
 /// Says where a node's live page is, unless its HTTP port is off.
-fn page(cluster: &Cluster, node: &NodeConfig, processes: &Processes) -> Option<String> {
+fn page(cluster: &ClusterFile, node: &NodeConfig, processes: &Processes) -> Option<String> {
     let Ok(text) = status::tell::<String>(cluster, node, &["STATUS"]) else {
         // The node may require a password.
         return Some(format!("live page: see {}", processes.log(node.id).display()));
@@ -223,7 +224,7 @@ fn with_stores<'a>(cluster: &'a Cluster, dir: &Path) -> Result<Vec<&'a NodeConfi
 }
 
 /// Reports the nodes that outlive this process because they were started by hand.
-fn say_who_is_left(cluster: &Cluster, is_simulated: bool) {
+fn say_who_is_left(cluster: &ClusterFile, is_simulated: bool) {
     // The cluster file may have gained nodes since it was read.
     if is_simulated {
         tell::say(format_args!(

@@ -1,6 +1,5 @@
 //! What the commands share: finding and locking the cluster file, logging in, and output.
 
-pub mod addresses;
 pub mod arguments;
 pub mod chains;
 pub mod claims;
@@ -29,7 +28,8 @@ pub mod zones;
 
 pub use chainring_tools::{archive, export as keys, pages, plural};
 
-use chainring::config::{Cluster, KEY_FILE};
+use chainring::config::KEY_FILE;
+use chainring::internal::ClusterFile;
 use clap::Args;
 use file::{CLUSTER_FILE, find};
 use std::path::PathBuf;
@@ -65,7 +65,7 @@ impl Where {
     }
 
     /// Reads the cluster file, updated with the membership changes that running nodes know.
-    pub fn read(&self) -> Result<Cluster, String> {
+    pub fn read(&self) -> Result<ClusterFile, String> {
         members::current(&self.file())
     }
 }

@@ -10,14 +10,15 @@ pub mod removal;
 
 use crate::cli::common::operations::{UNKNOWN_REPLY, Untaken};
 use crate::cli::common::plural::count;
-use crate::cli::common::{Where, addresses, arguments};
+use crate::cli::common::{Where, arguments};
 use crate::cli::me;
-use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use chainring_model::internal::metadata::{Goal, Outcome};
 use change::{Change, Progress, await_coordinators, name_of};
 use clap::Args;
 use group::{AGAIN, Group};
 use stateright::actor::Id;
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -76,7 +77,7 @@ pub fn run(args: &CoordinatorsArgs) -> Result<ExitCode, String> {
 }
 
 /// The one chain that all these nodes are in.
-fn chain_of(cluster: &Cluster, nodes: &[u32]) -> Result<Option<u32>, String> {
+fn chain_of(cluster: &ClusterFile, nodes: &[u32]) -> Result<Option<u32>, String> {
     let mut chains = BTreeSet::new();
     for id in nodes {
         chains.insert(cluster.node(*id).map_err(|error| error.to_string())?.chain);
@@ -158,9 +159,20 @@ fn choose(group: &Group<'_>, named: &[u32], number: usize) -> Result<Vec<u32>, S
             me()
         ));
     }
-    addresses::alternate_zones(group.cluster, &mut nodes);
+    alternate_zones(group.cluster, &mut nodes);
     nodes.truncate(number);
     Ok(nodes)
+}
+
+/// Reorders nodes so that their zones take turns.
+fn alternate_zones(cluster: &ClusterFile, nodes: &mut [u32]) {
+    let mut seen = BTreeMap::new();
+    let turn = |id: &u32| {
+        let zone = cluster.node(*id).ok().and_then(|node| cluster.zone(node));
+        let earlier = seen.entry(zone).or_insert(0);
+        std::mem::replace(earlier, *earlier + 1)
+    };
+    nodes.sort_by_cached_key(turn);
 }
 
 /// How long a command that removes a stopped node waits for a member to take its role.

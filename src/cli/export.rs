@@ -10,8 +10,9 @@ mod stored;
 use crate::cli::common::plural::count;
 use crate::cli::common::source::{Source, SourceTls};
 use crate::cli::common::{Where, identity, output, pages, way};
-use chainring::config::{Cluster, Protocol};
+use chainring::config::Protocol;
 use chainring::files::Access;
+use chainring::internal::ClusterFile;
 use chainring_tools::scan::{Export, Oversized, now, walk};
 use clap::Args;
 use other::Server;
@@ -82,7 +83,7 @@ pub fn copy(source: &Source) -> Result<(File, Vec<String>), String> {
 }
 
 /// Exports a cluster as [`copy`] does another server.
-pub fn copy_cluster(cluster: &Cluster) -> Result<(File, Vec<String>), String> {
+pub fn copy_cluster(cluster: &ClusterFile) -> Result<(File, Vec<String>), String> {
     temporary(&|export| own_cluster(export, cluster))
 }
 
@@ -99,7 +100,7 @@ fn temporary(fill: Fill) -> Result<(File, Vec<String>), String> {
 }
 
 /// Writes the keys of a running cluster.
-fn own_cluster(export: &mut Export<impl Write>, cluster: &Cluster) -> Result<(), String> {
+fn own_cluster(export: &mut Export<impl Write>, cluster: &ClusterFile) -> Result<(), String> {
     let mut connection = way::connect_to_any(cluster, PATIENCE)?;
     let explain = |error: &RedisError| explain(cluster.protocol, error);
     export.oversized = (cluster.protocol == Protocol::Chain).then(Oversized::default);

@@ -10,7 +10,8 @@ use crate::cli::common::members::{Change, spread};
 use crate::cli::coordinators::{removal, report_successor};
 use crate::cli::me;
 use crate::cli::status::{self, Report, RingReport};
-use chainring::config::{Cluster, NodeConfig, Protocol};
+use chainring::config::{NodeConfig, Protocol};
+use chainring::internal::ClusterFile;
 use clap::Args;
 use std::process::ExitCode;
 
@@ -33,14 +34,14 @@ pub fn run(args: &ForgetArgs) -> Result<ExitCode, String> {
         say!("node {id} was removed already, and is not in {}.", file.display());
         return Ok(ExitCode::SUCCESS);
     }
-    let node = change.cluster().node(id).map_err(|error| error.to_string())?;
+    let node = change.file.node(id).map_err(|error| error.to_string())?;
     let without = change.file.without_node(id)?;
     let group = removal::check(&change, node)?;
-    if is_member(change.cluster(), node)? {
+    if is_member(&change.file, node)? {
         return Err(format!(
             "node {id} is a member of {}, or about to be one, so it cannot be forgotten. Wait \
              until `{me} status` shows that it is not a member, or run `{me} replace {id}`",
-            change.cluster().name_of(node.chain),
+            change.file.name_of(node.chain),
             me = me()
         ));
     }
@@ -56,7 +57,7 @@ pub fn run(args: &ForgetArgs) -> Result<ExitCode, String> {
 }
 
 /// Returns whether a node is in the newest view, or has asked to join a ring.
-fn is_member(cluster: &Cluster, node: &NodeConfig) -> Result<bool, String> {
+fn is_member(cluster: &ClusterFile, node: &NodeConfig) -> Result<bool, String> {
     Ok(match cluster.protocol {
         Protocol::Chain => {
             let chains = Report::of(cluster, &status::ask_each(cluster)?).chains;

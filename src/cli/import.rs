@@ -40,7 +40,8 @@ use crate::cli::common::way::explain_read as explain;
 use crate::cli::common::{Where, file, way};
 use crate::cli::export::{self, other::Server};
 use backup::Backup;
-use chainring::config::{Cluster, Protocol};
+use chainring::config::Protocol;
+use chainring::internal::ClusterFile;
 use chainring_client::Connection;
 use chainring_commands::import_state::plan::Load;
 use chainring_commands::limits::Limits;
@@ -107,10 +108,8 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
         (Protocol::Chain, Limits::CHAIN.value_bytes, ShardMap::new(Base::ONE))
     } else {
         let file = file::load(&path)?;
-        let cluster = file.cluster();
-        let tuning = file.tuning();
-        let current = if args.check { cluster.clone() } else { args.cluster.read()? };
-        (cluster.protocol, tuning.value_bytes(cluster), chains::map(&current, tuning))
+        let current = if args.check { file.clone() } else { args.cluster.read()? };
+        (file.protocol, file.tuning().value_bytes(&file), chains::map(&current))
     };
     if args.abandon {
         match protocol == Protocol::Chain && Target::open(args.cluster.read()?, &map)?.abandon()? {
@@ -248,7 +247,7 @@ fn size(contents: &Contents) -> String {
 
 fn import(
     args: &ImportArgs,
-    (cluster, map): (Cluster, &ShardMap),
+    (cluster, map): (ClusterFile, &ShardMap),
     backup: &mut Backup,
     contents: &Contents,
 ) -> Result<ExitCode, String> {

@@ -3,7 +3,7 @@
 use crate::cli::common::Where;
 use crate::cli::common::members::{Change, fetch, spread};
 use crate::cli::common::newcomer::{Added, Listen, Newcomer};
-use crate::cli::common::{addresses, chains, file::quoted, zones};
+use crate::cli::common::{chains, file::quoted, zones};
 use crate::cli::leave::bring_back;
 use chainring::address::Address;
 use chainring::config::{NodeConfig, Protocol};
@@ -74,13 +74,13 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
     };
     say!("node {} is in {}, to join {}", node.id, file.display(), cluster.name_of(node.chain));
     say!("{}", spread(told));
-    let has_zones = cluster.nodes.iter().any(|node| addresses::zone(node).is_some());
+    let has_zones = cluster.nodes.iter().any(|node| cluster.zone(node).is_some());
     let is_ring = cluster.protocol == Protocol::Ring;
     if is_ring && (args.zone.is_some() || has_zones) {
         if chains::level(&cluster).is_some_and(|level| !level.has_metadata()) {
             say!("First restart the coordinators, one at a time, so that they learn its zone.");
         }
-        if addresses::zone(&node).is_none() {
+        if cluster.zone(&node).is_none() {
             say!(
                 "warning: the ring uses no zones until this node has one: {} move {} --zone NAME",
                 crate::cli::me(),

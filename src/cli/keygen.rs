@@ -4,7 +4,8 @@ use crate::cli::common::Where;
 use crate::cli::common::file::{base_of, lock};
 use crate::cli::me;
 use crate::cli::status::{self};
-use chainring::config::{Cluster, KEY_FILE, NodeConfig, write_keys};
+use chainring::config::{KEY_FILE, NodeConfig, write_keys};
+use chainring::internal::ClusterFile;
 use chainring_runtime::transport::Key;
 use clap::Args;
 use std::path::Path;
@@ -78,7 +79,12 @@ fn renew(keys: &[Key], path: &Path) -> Result<(), String> {
 }
 
 /// Ends a rotation: keeps only the new key.
-fn retire(args: &KeygenArgs, cluster: &Cluster, keys: &[Key], path: &Path) -> Result<(), String> {
+fn retire(
+    args: &KeygenArgs,
+    cluster: &ClusterFile,
+    keys: &[Key],
+    path: &Path,
+) -> Result<(), String> {
     let [new, old] = keys else {
         return Err(format!("{} holds one key, and no old one to drop", path.display()));
     };
@@ -103,7 +109,7 @@ fn write(path: &Path, keys: &[Key]) -> Result<(), String> {
 }
 
 /// Returns a message if a node does not encrypt with the key `new` yet.
-fn lacks(cluster: &Cluster, node: &NodeConfig, new: &str) -> Option<String> {
+fn lacks(cluster: &ClusterFile, node: &NodeConfig, new: &str) -> Option<String> {
     let id = node.id;
     let answer: Result<String, String> = status::tell(cluster, node, &["STATUS"]);
     let status: serde_json::Value = match answer {

@@ -11,7 +11,8 @@ use crate::cli::common::{Where, arguments};
 use crate::cli::coordinators::change::{self, Change, Progress, await_coordinators};
 use crate::cli::coordinators::group::{AGAIN, needs_coordinators};
 use crate::cli::{me, status};
-use chainring::config::{Cluster, NodeConfig, Protocol};
+use chainring::config::{NodeConfig, Protocol};
+use chainring::internal::ClusterFile;
 use chainring_model::internal::metadata::{Goal, Outcome, Stage, Standing, odd};
 use clap::Args;
 use look::Look;
@@ -73,7 +74,7 @@ pub fn run(args: &LeaveArgs) -> Result<ExitCode, String> {
 /// Shows the progress of the operation, and returns its outcome unless it is not waited for.
 fn follow(
     args: &LeaveArgs,
-    cluster: &Cluster,
+    cluster: &ClusterFile,
     node: &NodeConfig,
     mut change: Change<'_>,
 ) -> Result<Option<Outcome>, String> {
@@ -113,7 +114,7 @@ fn follow(
 }
 
 /// Tells a node to be a member again, which ends its `leave` if that is under way.
-pub fn bring_back(cluster: &Cluster, id: u32) -> Result<(), String> {
+pub fn bring_back(cluster: &ClusterFile, id: u32) -> Result<(), String> {
     let node = cluster.node(id).map_err(|error| error.to_string())?;
     let mut stay = match change::submit(cluster, &[node], 0, &Goal::Stay(node.coordinator_actor()))
     {
@@ -136,7 +137,7 @@ pub fn bring_back(cluster: &Cluster, id: u32) -> Result<(), String> {
 }
 
 /// Sends a node the order `word`, which is `JOIN` or `LEAVE`.
-pub fn belong(cluster: &Cluster, id: u32, word: &str) -> Result<(), String> {
+pub fn belong(cluster: &ClusterFile, id: u32, word: &str) -> Result<(), String> {
     let node = cluster.node(id).map_err(|error| error.to_string())?;
     status::probe::<Value>(cluster, node).map_err(|it| explain(id, Untaken::Silent(it.why)))?;
     status::tell(cluster, node, &[word]).map_err(|why| explain(id, Untaken::Refused(why)))

@@ -15,7 +15,8 @@ use crate::cli::common::members::UNTIL_SILENT;
 use crate::cli::coordinators::group::{AGAIN, Group, is_running};
 use crate::cli::me;
 use crate::cli::status::{self, Report, RingReport};
-use chainring::config::{Cluster, NodeConfig, Protocol};
+use chainring::config::{NodeConfig, Protocol};
+use chainring::internal::ClusterFile;
 use chainring_commands::Level;
 use chainring_model::coordinator::RECOVERY_GAP;
 use chainring_model::internal::metadata::odd;
@@ -135,7 +136,7 @@ fn confirm(still_holds: impl FnOnce() -> bool) -> Result<(), String> {
 
 /// Tells the running nodes not to wait for silent chains before they use a recovered one, and not
 /// for chain 1 before they change their nodes.
-fn accept_loss(cluster: &Cluster, is_sure: bool) -> Result<ExitCode, String> {
+fn accept_loss(cluster: &ClusterFile, is_sure: bool) -> Result<ExitCode, String> {
     let look = || BTreeSet::from_iter(chains::healths(cluster).flat_map(|it| it.awaited_chains));
     let awaited = look();
     let lacks_first = || {
@@ -178,7 +179,7 @@ fn accept_loss(cluster: &Cluster, is_sure: bool) -> Result<ExitCode, String> {
 
 /// Sends a subcommand to a node, which has to take it if it `runs`. It may need a moment to miss
 /// the nodes that this program misses.
-fn tell(cluster: &Cluster, node: &NodeConfig, runs: bool, name: &str) -> Result<(), String> {
+fn tell(cluster: &ClusterFile, node: &NodeConfig, runs: bool, name: &str) -> Result<(), String> {
     let start = Instant::now();
     loop {
         match chains::ask::<()>(cluster, node, &command(name)) {
@@ -297,7 +298,7 @@ fn impose(mut group: Group<'_>) -> Result<Group<'_>, String> {
 }
 
 /// Force-removes the lost members, as far as writes wait for them.
-fn remove_members(cluster: &Cluster, chain: u32, lost: &[u32]) -> Result<(), String> {
+fn remove_members(cluster: &ClusterFile, chain: u32, lost: &[u32]) -> Result<(), String> {
     let start = Instant::now();
     while let Some(replicas) = awaited(cluster, chain, lost)? {
         if start.elapsed() >= PATIENCE {
@@ -318,7 +319,11 @@ fn remove_members(cluster: &Cluster, chain: u32, lost: &[u32]) -> Result<(), Str
 
 /// The replicas of lost nodes that writes wait for; an empty set if that is not known yet, and
 /// `None` if they wait for none.
-fn awaited(cluster: &Cluster, chain: u32, lost: &[u32]) -> Result<Option<BTreeSet<u32>>, String> {
+fn awaited(
+    cluster: &ClusterFile,
+    chain: u32,
+    lost: &[u32],
+) -> Result<Option<BTreeSet<u32>>, String> {
     // A member that the file lacks was forgotten.
     let is_lost = |node: Option<u32>| node.is_none_or(|node| lost.contains(&node));
     if cluster.protocol == Protocol::Ring {

@@ -13,7 +13,8 @@ mod chain;
 use crate::cli::common::Where;
 use crate::cli::me;
 use crate::cli::status::{self, Answer, NodeOfRing, RingReport};
-use chainring::config::{Cluster, Protocol};
+use chainring::config::Protocol;
+use chainring::internal::ClusterFile;
 use chainring::status::RingNodeStatus;
 use clap::Args;
 use std::io::{BufRead, Write};
@@ -280,7 +281,7 @@ fn if_they_are_lost() -> String {
     format!("If that majority is lost permanently, run `{} recover`", me())
 }
 
-fn look(place: &Where, cluster: &Cluster) -> Result<RingReport, String> {
+fn look(place: &Where, cluster: &ClusterFile) -> Result<RingReport, String> {
     let answers: Vec<Answer<RingNodeStatus>> = status::ask_all(place, cluster)?;
     Ok(RingReport::of(cluster, &answers))
 }

@@ -48,8 +48,8 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     let (file, id) = (&args.cluster.file(), args.id);
     check(args).map_err(|why| format!("node {id} stays: {why}"))?;
     let change = Change::begin(file)?;
-    args.zone.iter().try_for_each(|_| allow_zone(change.cluster()))?;
-    let node = change.cluster().node(id).map_err(|error| error.to_string())?;
+    args.zone.iter().try_for_each(|_| allow_zone(&change.file))?;
+    let node = change.file.node(id).map_err(|error| error.to_string())?;
     // A stopped node may know of a move that this file and the running nodes lack.
     let mut members = change.known.members.clone();
     Members::load(&node.directory(base_of(file)))
@@ -72,7 +72,7 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     // The nodes of a zone can only be respelled one after the other.
     let zone_of = |node: &Addresses| node.zone.as_deref().map(str::to_lowercase);
     if zone_of(&new) != zone_of(&old) {
-        zones::fit(&mut new, Some(id), (change.cluster(), change.file.tuning()))?;
+        zones::fit(&mut new, Some(id), (&change.file, change.file.tuning()))?;
     }
     if new.udp != old.udp && change.known.answers(id) {
         return Err(format!("node {id} is running at {}: stop it first", old.udp));

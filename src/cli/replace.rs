@@ -56,7 +56,7 @@ pub fn run(args: &ReplaceArgs) -> Result<ExitCode, String> {
             me = me()
         ))?
     } else {
-        let lost = change.cluster().node(id).map_err(|error| error.to_string())?;
+        let lost = change.file.node(id).map_err(|error| error.to_string())?;
         let group = removal::check(&change, lost)?;
         let added = in_place_of(&file, &change, lost, newcomer(args, &change, lost))?;
         report_successor(&group, id);

@@ -14,7 +14,8 @@ use crate::cli::common::failure::{Cause, Failure};
 use crate::cli::common::file::base_of;
 use crate::cli::common::{Where, arguments, output, way};
 use ask::PATIENCE;
-use chainring::config::{Cluster, Protocol};
+use chainring::config::Protocol;
+use chainring::internal::ClusterFile;
 use chainring::tell;
 use clap::{Args, ValueEnum};
 use look::{Look, look};
@@ -140,7 +141,7 @@ fn print(args: &StatusArgs, text: &str) -> bool {
 /// Returns a line with a ring's key count, as this node recently counted it. Counting lists all
 /// keys and reads those on which replicas differ, so only the text output has it. Programs poll
 /// often, and can use `INFO keyspace`.
-fn keys(cluster: &Cluster, node: u32) -> Option<String> {
+fn keys(cluster: &ClusterFile, node: u32) -> Option<String> {
     let node = cluster.node(node).ok()?;
     let mut connection = way::connect(cluster, node, PATIENCE).ok()?.ok()?;
     let said: String = redis::cmd("INFO").arg("keyspace").query(&mut connection).ok()?;
@@ -149,7 +150,7 @@ fn keys(cluster: &Cluster, node: u32) -> Option<String> {
 }
 
 /// Returns whether a cluster is healthy, and its status as text.
-pub fn is_healthy(cluster: &Cluster) -> (bool, String) {
+pub fn is_healthy(cluster: &ClusterFile) -> (bool, String) {
     match look(cluster, None, false) {
         Ok(Look { state, text, .. }) => (state == State::Healthy, text),
         Err(failure) => (false, failure.why),

@@ -1,13 +1,17 @@
 //! A cluster file that has been parsed and checked.
 
 use super::grow::said;
-use super::{Addresses, Cluster, ConfigError, Document, File, Tuning};
+use super::{Addresses, Cluster, ConfigError, Document, File, NodeConfig, Tuning};
+use crate::address::Address;
+use std::net::SocketAddr;
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
 /// The text of a cluster file, and what it means.
 ///
 /// Each edit returns another checked file, in which the comments and the layout stay. Edits of
-/// nodes, chains, users and member lists are in the modules of those.
+/// nodes, chains, users and member lists are in the modules of those. It dereferences to its
+/// [`Cluster`], which has no room for host names and zones.
 #[derive(Clone, Debug)]
 pub struct ClusterFile {
     text: String,
@@ -15,6 +19,14 @@ pub struct ClusterFile {
     tuning: Tuning,
     /// The directory from which the certificates' paths in `cluster` were resolved, if any.
     base: Option<PathBuf>,
+}
+
+impl Deref for ClusterFile {
+    type Target = Cluster;
+
+    fn deref(&self) -> &Cluster {
+        &self.cluster
+    }
 }
 
 impl ClusterFile {
@@ -57,6 +69,16 @@ impl ClusterFile {
         &self.tuning
     }
 
+    /// Returns where clients reach a node, as the file says it.
+    pub fn resp(&self, node: &NodeConfig) -> Address {
+        self.tuning.addresses(node).resp
+    }
+
+    /// Returns a node's zone, if it has one.
+    pub fn zone(&self, node: &NodeConfig) -> Option<String> {
+        self.tuning.addresses(node).zone
+    }
+
     /// Returns a chain's `min-copies`.
     pub fn copies(&self, chain: u32) -> usize {
         self.tuning.copies(&self.cluster, chain)
@@ -87,6 +109,24 @@ impl ClusterFile {
     /// When there is no such node, or the result is invalid.
     pub fn with_addresses(&self, id: u32, addresses: &Addresses) -> Result<Self, String> {
         self.edit(|document| document.node(id).map(|table| addresses.write(table)))
+    }
+
+    /// Gives these nodes other addresses for the traffic between nodes.
+    pub(crate) fn with_udp_addresses(&self, all: &[(u32, SocketAddr)]) -> Result<Self, String> {
+        self.edit(|document| {
+            for (id, udp) in all {
+                document.node(*id)?["udp"] = toml_edit::value(udp.to_string());
+            }
+            Ok(())
+        })
+    }
+
+    /// Sets `mtu`.
+    pub(crate) fn with_mtu(&self, mtu: u16) -> Result<Self, String> {
+        self.edit(|document| {
+            document["mtu"] = toml_edit::value(i64::from(mtu));
+            Ok(())
+        })
     }
 
     /// Changes the document, and checks the result.

@@ -8,7 +8,7 @@
 //! node, from the address by which *that* one knows the sender. So what is tried is the program
 //! as it is released, and no switch in it could be turned on by accident.
 
-use crate::config::{Cluster, Document};
+use crate::config::{Cluster, ClusterFile};
 use crate::local::network::{Network, Shaper, Traffic};
 use crate::local::ports::somewhere;
 use crate::mutex::lock;
@@ -21,7 +21,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
-use toml_edit::{Item, value};
 
 /// The links of a cluster: one each way between any two nodes. They end when this goes.
 pub struct Links {
@@ -138,22 +137,20 @@ impl Links {
     /// for an `mtu` that exceeds the simulated network's.
     #[doc(hidden)]
     pub fn rewrite(&self, node: u32, text: &str) -> Result<String, String> {
-        let mut file = Document::parse(text)?;
-        if self.network.is_some() && Cluster::parse(text).is_ok_and(|it| it.mtu > NODE_MTU.into()) {
-            file["mtu"] = value(i64::from(NODE_MTU));
+        let mut file = ClusterFile::parse(text.to_string()).map_err(|error| error.to_string())?;
+        if self.network.is_some() && file.mtu > NODE_MTU.into() {
+            file = file.with_mtu(NODE_MTU)?;
         }
-        let tables = file.tables("node")?;
         let links = self.lock();
-        for table in tables.iter_mut() {
-            let id = table.get("id").and_then(Item::as_integer);
-            let Some(other) = id.filter(|id| *id != i64::from(node)) else { continue };
-            let link = links.iter().find(|link| link.from == node && i64::from(link.to) == other);
+        let entry = |other: u32| {
+            let link = links.iter().find(|link| (link.from, link.to) == (node, other));
             let link = link.ok_or_else(|| format!("no link leads to node {other}"))?;
             let address = link.entry.local_addr();
-            let address = address.map_err(|error| format!("a link has no address: {error}"))?;
-            table["udp"] = value(address.to_string());
-        }
-        Ok(file.to_string())
+            Ok((other, address.map_err(|error| format!("a link has no address: {error}"))?))
+        };
+        let others = file.nodes.iter().map(|other| other.id).filter(|other| *other != node);
+        let entries: Vec<_> = others.map(entry).collect::<Result<_, String>>()?;
+        Ok(file.with_udp_addresses(&entries)?.text().to_string())
     }
 
     /// Lets what one node sends to another cross this network from now on.

@@ -9,7 +9,7 @@ use crate::cli::common::moves;
 use crate::cli::common::pages::{PATIENCE, ask};
 use crate::cli::common::plural::count;
 use crate::cli::common::way;
-use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use chainring_commands::internal::task::{Sources, Wish};
 use chainring_commands::limits::DATABASES;
 use chainring_commands::shard_map::{Selection, ShardMap};
@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 /// Checks the move of each selection from each chain in a task of its own, and so counts the
 /// commands of each.
-pub(super) fn run(cluster: &Cluster, wish: &Wish) -> Result<(), String> {
+pub(super) fn run(cluster: &ClusterFile, wish: &Wish) -> Result<(), String> {
     for keys in &wish.keys {
         let (_, status) = chains::status(cluster).map_err(Refusal::why)?;
         let map = &status.map;
@@ -35,7 +35,7 @@ pub(super) fn run(cluster: &Cluster, wish: &Wish) -> Result<(), String> {
 
 /// Checks one move. `map` says where the keys are now.
 fn check(
-    cluster: &Cluster,
+    cluster: &ClusterFile,
     wish: &Wish,
     (keys, source): (&Selection, u32),
     map: &ShardMap,
@@ -70,7 +70,7 @@ fn check(
 }
 
 /// Returns each node's count of the commands that have used the keys of a checked move.
-fn checked_commands(cluster: &Cluster) -> BTreeMap<u32, u64> {
+fn checked_commands(cluster: &ClusterFile) -> BTreeMap<u32, u64> {
     let counts = cluster.nodes.iter().filter_map(|node| {
         let reply: String = chains::ask(cluster, node, &command("CHAINS")).ok()?;
         let reply: serde_json::Value = serde_json::from_str(&reply).ok()?;
@@ -80,7 +80,7 @@ fn checked_commands(cluster: &Cluster) -> BTreeMap<u32, u64> {
 }
 
 fn count_keys(
-    cluster: &Cluster,
+    cluster: &ClusterFile,
     (moving, source): (&Selection, u32),
     map: &ShardMap,
 ) -> Result<u64, String> {

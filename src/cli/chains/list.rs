@@ -4,7 +4,7 @@ use crate::cli::common::chains::{self, Refusal};
 use crate::cli::common::{Where, moves};
 use crate::cli::status::tell;
 use bytesize::ByteSize;
-use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use chainring_commands::limits::DATABASES;
 use chainring_commands::shard_map::{Base, Hashing, Rule, ShardMap, slot};
 use clap::Args;
@@ -67,7 +67,7 @@ pub fn run(args: &ListArgs) -> Result<(), String> {
 }
 
 /// Asks the first member of a chain that answers.
-fn sample(cluster: &Cluster, chain: u32) -> Option<Sample> {
+fn sample(cluster: &ClusterFile, chain: u32) -> Option<Sample> {
     cluster.nodes_of(chain).find_map(|node| {
         let said: Value =
             serde_json::from_str(&tell::<String>(cluster, node, &["STATUS"]).ok()?).ok()?;

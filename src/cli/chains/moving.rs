@@ -9,7 +9,7 @@ use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::moves;
 use crate::cli::common::plural::count;
 use crate::cli::common::{Where, arguments};
-use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use chainring_commands::internal::task::{Done, MAX_SELECTIONS, Sources, Wish};
 use chainring_commands::limits::DATABASES;
 use chainring_commands::move_state::Mode;
@@ -100,7 +100,7 @@ pub fn run(args: &MoveArgs) -> Result<(), String> {
     Ok(())
 }
 
-fn move_keys(cluster: &Cluster, wish: &Wish) -> Result<(), String> {
+fn move_keys(cluster: &ClusterFile, wish: &Wish) -> Result<(), String> {
     let to = wish.target + 1;
     let (_, before) = chains::status(cluster).map_err(Refusal::why)?;
     let mut unmoved = Vec::from_iter(wish.keys.iter().map(Some));
@@ -132,7 +132,7 @@ pub(super) fn say_moved(wish: &Wish, Done { keys, source, found }: Done) {
 }
 
 /// Refuses a move while a running node cannot reach all chains.
-pub(super) fn check_gateways(cluster: &Cluster, target: u32) -> Result<(), String> {
+pub(super) fn check_gateways(cluster: &ClusterFile, target: u32) -> Result<(), String> {
     let count = cluster.chains().count() as u32;
     if target > count {
         return Err(format!("there is no chain {target}; `chainring chains add` adds one"));

@@ -11,7 +11,8 @@ use crate::cli::common::chains::{self, Refusal};
 use crate::cli::common::members::{Change, spread};
 use crate::cli::common::moves;
 use crate::cli::common::operations::Untaken;
-use chainring::config::{Cluster, KEY_FILE};
+use chainring::config::KEY_FILE;
+use chainring::internal::ClusterFile;
 use chainring::internal::replica_of_chain;
 use chainring_commands::internal::task::{self, Sources, Wish};
 use chainring_commands::move_state::Mode;
@@ -65,7 +66,7 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
             moves::follow(cluster, &wish, task, |done| say_moved(&wish, done))?;
             let change = Change::begin(file)?;
             // This program may have been paused since the task ended.
-            if change.cluster().nodes_of(chain).any(|node| cluster.node(node.id).is_err()) {
+            if change.file.nodes_of(chain).any(|node| cluster.node(node.id).is_err()) {
                 return Err(format!(
                     "chain {chain} was removed, but a new chain has its number, and stays"
                 ));
@@ -85,19 +86,19 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
 
 /// Returns the cluster with the nodes that the running ones know, if the chain is its last. Returns
 /// `None` if only the file still had the chain.
-fn read(file: &Path, chain: u32) -> Result<Option<Cluster>, String> {
+fn read(file: &Path, chain: u32) -> Result<Option<ClusterFile>, String> {
     let change = Change::begin(file)?;
-    let has_chain = |cluster: &Cluster| cluster.nodes_of(chain).next().is_some();
-    if has_chain(&change.as_read) && !has_chain(change.cluster()) {
+    let has_chain = |cluster: &ClusterFile| cluster.nodes_of(chain).next().is_some();
+    if has_chain(&change.as_read) && !has_chain(&change.file) {
         return Ok(None);
     }
     change.file.without_chain(chain)?;
-    let mut others = change.cluster().nodes.iter().filter(|node| node.chain != chain);
+    let mut others = change.file.nodes.iter().filter(|node| node.chain != chain);
     if !others.any(|node| change.known.answers(node.id)) {
         return Err(format!(
             "chain {chain} stays, because no other chain's node has sent its list of nodes. They \
              must run, and this needs their {KEY_FILE} and their UDP ports"
         ));
     }
-    Ok(Some(change.cluster().clone()))
+    Ok(Some(change.file.clone()))
 }

@@ -2,7 +2,8 @@
 
 use super::failure::{Cause, Failure};
 use super::{plural, way};
-use chainring::config::{Cluster, NodeConfig, Tuning};
+use chainring::config::NodeConfig;
+use chainring::internal::ClusterFile;
 use chainring::status::{NodeHealth, me};
 use chainring_commands::Level;
 use chainring_commands::move_state::ChainsStatus;
@@ -50,7 +51,7 @@ pub fn command(name: &str) -> Cmd {
 
 /// Sends a command to one node.
 pub fn ask<T: FromRedisValue>(
-    cluster: &Cluster,
+    cluster: &ClusterFile,
     node: &NodeConfig,
     command: &Cmd,
 ) -> Result<T, Refusal> {
@@ -79,7 +80,7 @@ pub fn ask<T: FromRedisValue>(
 }
 
 /// Asks one node what it knows of the chains.
-pub fn status_at(cluster: &Cluster, node: &NodeConfig) -> Result<ChainsStatus, Refusal> {
+pub fn status_at(cluster: &ClusterFile, node: &NodeConfig) -> Result<ChainsStatus, Refusal> {
     let text: String = ask(cluster, node, &command("CHAINS"))?;
     serde_json::from_str(&text).map_err(|_| {
         Refusal::Silent(format!("node {}: its reply is not understood: use its program", node.id))
@@ -87,7 +88,7 @@ pub fn status_at(cluster: &Cluster, node: &NodeConfig) -> Result<ChainsStatus, R
 }
 
 /// Returns a node that reaches all chains, or else the one that reaches most, and its view.
-pub fn status(cluster: &Cluster) -> Result<(&NodeConfig, ChainsStatus), Refusal> {
+pub fn status(cluster: &ClusterFile) -> Result<(&NodeConfig, ChainsStatus), Refusal> {
     let reached = |status: &ChainsStatus| status.chains.iter().flatten().count();
     let (mut best, mut refusal) = (None, Refusal::Silent("the cluster has no node".into()));
     // Asking a node that is frozen or cut off takes long, so repeat that only as a last resort.
@@ -123,7 +124,7 @@ pub fn status(cluster: &Cluster) -> Result<(&NodeConfig, ChainsStatus), Refusal>
 ///
 /// # Errors
 /// With the node that has not, and the reason.
-pub fn await_gateways(cluster: &Cluster) -> Result<(), String> {
+pub fn await_gateways(cluster: &ClusterFile) -> Result<(), String> {
     let count = cluster.chains().count() as u32;
     let obstacle = |node| match status_at(cluster, node) {
         Ok(status) if !status.can_move => Ok(Some(
@@ -153,7 +154,7 @@ pub fn await_gateways(cluster: &Cluster) -> Result<(), String> {
 }
 
 /// Returns an error if a node knows of keys in a chain that the cluster file lacks.
-pub fn check_file(cluster: &Cluster) -> Result<(), String> {
+pub fn check_file(cluster: &ClusterFile) -> Result<(), String> {
     let last = status(cluster).ok().and_then(|(_, status)| status.map.active().last().copied());
     match last.filter(|last| *last as usize >= cluster.chains().count()) {
         Some(last) => Err(format!(
@@ -165,17 +166,17 @@ pub fn check_file(cluster: &Cluster) -> Result<(), String> {
 }
 
 /// Returns the map of a cluster's keys. If no node tells, that is the one that the file implies.
-pub fn map(cluster: &Cluster, tuning: &Tuning) -> ShardMap {
+pub fn map(cluster: &ClusterFile) -> ShardMap {
     let told = (cluster.chains().count() > 1).then(|| status(cluster).ok()).flatten();
     told.map(|(_, status)| status.map).unwrap_or_else(|| {
         let chains = cluster.first_chains();
-        let hashing = tuning.hashing().filter(|_| chains > 1).unwrap_or(Hashing::Key);
+        let hashing = cluster.tuning().hashing().filter(|_| chains > 1).unwrap_or(Hashing::Key);
         ShardMap::new(Base { chains, hashing })
     })
 }
 
 /// Returns what each node that answers says of its health.
-pub fn healths(cluster: &Cluster) -> impl Iterator<Item = NodeHealth> {
+pub fn healths(cluster: &ClusterFile) -> impl Iterator<Item = NodeHealth> {
     let health = |node: &NodeConfig| {
         let status: String = ask(cluster, node, &command("STATUS")).ok()?;
         let mut status: serde_json::Value = serde_json::from_str(&status).ok()?;
@@ -185,14 +186,14 @@ pub fn healths(cluster: &Cluster) -> impl Iterator<Item = NodeHealth> {
 }
 
 /// Returns the highest feature level that a running node uses.
-pub fn level(cluster: &Cluster) -> Option<Level> {
+pub fn level(cluster: &ClusterFile) -> Option<Level> {
     let level = healths(cluster).map(|health| health.feature_level.unwrap_or(1)).max()?;
     Some(Level::new(level).unwrap_or(Level::NEWEST))
 }
 
 /// Refuses a zone while the cluster may have a node of an earlier release, even one that is down.
 /// That node could not read the list of nodes.
-pub fn allow_zone(cluster: &Cluster) -> Result<(), String> {
+pub fn allow_zone(cluster: &ClusterFile) -> Result<(), String> {
     match level(cluster) {
         Some(level) if level < Level::THREE => {
             Err("zones need feature level 3: upgrade and start all nodes first".into())

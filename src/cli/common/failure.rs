@@ -5,8 +5,10 @@
 
 mod tls;
 
-use crate::cli::common::{addresses, login};
-use chainring::config::{Cluster, NodeConfig};
+use crate::cli::common::login;
+use chainring::address::Address;
+use chainring::config::NodeConfig;
+use chainring::internal::ClusterFile;
 use redis::RedisError;
 use serde::Serialize;
 use std::error::Error;
@@ -65,8 +67,8 @@ impl Cause {
 
 impl Failure {
     /// Classifies an error from connecting to a node or asking for its status.
-    pub fn of(cluster: &Cluster, node: &NodeConfig, error: &RedisError) -> Self {
-        let at = addresses::resp(node);
+    pub fn of(cluster: &ClusterFile, node: &NodeConfig, error: &RedisError) -> Self {
+        let at = cluster.resp(node);
         let Some(io) = io_error(error) else { return Self::of_reply(cluster, node, error) };
         if let Some(failure) = tls::failure(cluster, node, io) {
             return failure;
@@ -92,8 +94,8 @@ impl Failure {
     }
 
     /// Classifies an error reply, or a reply that cannot be parsed.
-    fn of_reply(cluster: &Cluster, node: &NodeConfig, error: &RedisError) -> Self {
-        let (at, detail) = (addresses::resp(node), error.detail().unwrap_or_default());
+    fn of_reply(cluster: &ClusterFile, node: &NodeConfig, error: &RedisError) -> Self {
+        let (at, detail) = (cluster.resp(node), error.detail().unwrap_or_default());
         if let Some(mut why) = login::explain(error) {
             if cluster.users.is_empty() {
                 why += ". This cluster file has no [[user]]. A node whose last user was removed \
@@ -117,18 +119,17 @@ impl Failure {
             Some(code) => {
                 let said = format!("{code} {detail}");
                 let said = said.chars().take(LONGEST_QUOTE).flat_map(char::escape_debug);
-                Self::other_program(node, &format!("it says \"{}\"", String::from_iter(said)))
+                Self::other_program(&at, &format!("it says \"{}\"", String::from_iter(said)))
             }
-            None => Self::other_program(node, "its reply is not that of a Chainring node"),
+            None => Self::other_program(&at, "its reply is not that of a Chainring node"),
         }
     }
 
     /// Reports that another program answers at a node's address, and quotes `evidence`.
-    pub fn other_program(node: &NodeConfig, evidence: &str) -> Self {
+    pub fn other_program(at: &Address, evidence: &str) -> Self {
         Cause::OtherProgram.because(format!(
-            "another program answers at {} ({evidence}): free that port, or correct `resp` in the \
-             cluster file",
-            addresses::resp(node)
+            "another program answers at {at} ({evidence}): free that port, or correct `resp` in \
+             the cluster file"
         ))
     }
 }

@@ -1,7 +1,6 @@
 //! Finds, locks and reads the cluster file, with the same error messages for all commands.
 
-use super::addresses;
-use chainring::config::{self, Cluster, ConfigError};
+use chainring::config::{self, ConfigError};
 use chainring::files;
 use chainring::internal::ClusterFile;
 use std::fs::File;
@@ -54,11 +53,6 @@ pub fn lock(file: &Path) -> Result<File, String> {
     Ok(directory)
 }
 
-/// Reads the nodes and settings of a cluster file.
-pub fn read(path: &Path) -> Result<Cluster, String> {
-    Ok(load(path)?.cluster().clone())
-}
-
 /// Reads a cluster file.
 pub fn load(path: &Path) -> Result<ClusterFile, String> {
     let failed = |source| ConfigError::Read { path: path.to_path_buf(), source };
@@ -68,14 +62,12 @@ pub fn load(path: &Path) -> Result<ClusterFile, String> {
 /// Parses `text` as the contents of `path`, and makes the certificates' paths absolute.
 pub fn parse(text: String, path: &Path) -> Result<ClusterFile, String> {
     let file = ClusterFile::parse(text).map_err(|error| explain(&error, path))?;
-    addresses::remember(&file);
     // Where there is no current directory, relative paths would lead nowhere either way.
     Ok(file.in_directory(&std::path::absolute(base_of(path)).unwrap_or_default()))
 }
 
 /// Replaces a cluster file.
 pub fn save(path: &Path, file: &ClusterFile) -> Result<(), String> {
-    addresses::remember(file);
     let written = config::write(path, file.text());
     written.map_err(|error| format!("cannot write {}: {error}", path.display()))
 }

@@ -4,10 +4,9 @@
 //! That needs the cluster's key, and a way to the nodes' UDP ports. Without them a command has the
 //! file alone.
 
-use super::addresses;
 use super::file::{self, base_of};
 use chainring::address::Address;
-use chainring::config::{self, Cluster, KEY_FILE, KeysError, NodeConfig};
+use chainring::config::{self, KEY_FILE, KeysError, NodeConfig};
 use chainring::internal::{ClusterFile, NOT_AGREED};
 use chainring::members::{Members, Remote};
 use chainring::status::NodeHealth;
@@ -71,7 +70,7 @@ impl Known {
 
     /// Returns the cluster file, updated from the merged list.
     fn applied_to(&self, path: &Path, file: &ClusterFile) -> Result<ClusterFile, String> {
-        file.with_members(&self.members).inspect(addresses::remember).map_err(|why| {
+        file.with_members(&self.members).map_err(|why| {
             format!("{} does not fit the nodes that the cluster knows: {why}", path.display())
         })
     }
@@ -110,11 +109,11 @@ impl Known {
 }
 
 /// Reads a cluster file, and applies the running nodes' member lists in memory only.
-pub fn current(path: &Path) -> Result<Cluster, String> {
+pub fn current(path: &Path) -> Result<ClusterFile, String> {
     let file = file::load(path)?;
     // If the lists conflict with the file, use the file alone. `status` reports the difference.
     let applied = Known::within(path, &file, GRACE).applied_to(path, &file);
-    Ok(applied.unwrap_or(file).cluster().clone())
+    Ok(applied.unwrap_or(file))
 }
 
 /// Gets a cluster file from the node at this address, or what it lacks if it exists. Returns its
@@ -152,7 +151,7 @@ pub struct Change<'a> {
     /// The file, updated from the running nodes' member lists.
     pub file: ClusterFile,
     /// The cluster as the file had it.
-    pub as_read: Cluster,
+    pub as_read: ClusterFile,
 }
 
 impl<'a> Change<'a> {
@@ -161,7 +160,7 @@ impl<'a> Change<'a> {
     pub fn begin(path: &'a Path) -> Result<Self, String> {
         let lock = file::lock(path)?;
         let mut file = file::load(path)?;
-        let as_read = file.cluster().clone();
+        let as_read = file.clone();
         loop {
             let known = Known::ask(path, &file);
             let applied = known.applied_to(path, &file)?;
@@ -175,13 +174,9 @@ impl<'a> Change<'a> {
         }
     }
 
-    pub fn cluster(&self) -> &Cluster {
-        self.file.cluster()
-    }
-
     /// Returns whether a node of this number was removed earlier.
     pub fn has_removed(&self, id: u32) -> bool {
-        self.cluster().node(id).is_err() && (1..=self.cluster().given_out.node).contains(&id)
+        self.file.node(id).is_err() && (1..=self.file.given_out.node).contains(&id)
     }
 
     /// Tells the running nodes of a newer file, and writes it. Nodes that it lacks are forgotten.
@@ -201,7 +196,7 @@ impl<'a> Change<'a> {
         let is_old = |it: NodeHealth| it.supported_feature_level < Some(Level::FOUR.number());
         if newer.has_default_copies()
             && !self.file.has_default_copies()
-            && super::chains::healths(self.cluster()).any(is_old)
+            && super::chains::healths(&self.file).any(is_old)
         {
             return Err("the chains differ in their default of min-copies, and a node of an \
                         earlier release cannot keep that: upgrade the nodes that run, and try again"
@@ -214,7 +209,7 @@ impl<'a> Change<'a> {
     fn members_of(&self, newer: &ClusterFile) -> (Members, bool) {
         let mut members = newer.members();
         let is_gone = |node: &&NodeConfig| newer.cluster().node(node.id).is_err();
-        let gone: Vec<_> = self.cluster().nodes.iter().filter(is_gone).collect();
+        let gone: Vec<_> = self.file.nodes.iter().filter(is_gone).collect();
         gone.iter().for_each(|node| members.forget(node));
         (members, !gone.is_empty())
     }

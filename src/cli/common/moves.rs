@@ -5,7 +5,7 @@ use super::chains;
 use super::operations::{Submission, Submitted, UNKNOWN_REPLY, Untaken};
 use super::plural::count;
 use bytesize::ByteSize;
-use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use chainring::status::me;
 use chainring_commands::internal::task::{self, Done, Failure, Stage, Wish};
 use chainring_commands::move_state::{ChainsStatus, Outcome, Plan, Progress, Role, Split, Status};
@@ -25,7 +25,7 @@ const RISING: Duration = Duration::from_secs(5);
 const PROGRESS: Duration = Duration::from_secs(2);
 
 /// Begins a task, or joins the running one if that has the same wish.
-pub fn submit<'a>(cluster: &'a Cluster, wish: &Wish) -> Result<Submitted<'a>, Untaken> {
+pub fn submit<'a>(cluster: &'a ClusterFile, wish: &Wish) -> Result<Submitted<'a>, Untaken> {
     // Serializing numbers and lists cannot fail.
     let wish = serde_json::to_string(wish).unwrap_or_default();
     let mut submission = Submission::new(cluster, "BEGINTASK", &[wish]);
@@ -48,7 +48,7 @@ pub fn submit<'a>(cluster: &'a Cluster, wish: &Wish) -> Result<Submitted<'a>, Un
 /// # Errors
 /// When it has failed, or its end is not known.
 pub fn follow(
-    cluster: &Cluster,
+    cluster: &ClusterFile,
     wish: &Wish,
     mut task: Submitted<'_>,
     mut report: impl FnMut(Done),
@@ -90,7 +90,7 @@ pub fn follow(
 }
 
 /// Submits a task, and [follows](follow) it.
-pub fn run(cluster: &Cluster, wish: &Wish, report: impl FnMut(Done)) -> Result<(), String> {
+pub fn run(cluster: &ClusterFile, wish: &Wish, report: impl FnMut(Done)) -> Result<(), String> {
     follow(cluster, wish, submit(cluster, wish).map_err(Untaken::why)?, report)
 }
 
@@ -151,7 +151,7 @@ pub fn ordered(status: &ChainsStatus) -> Option<&Plan> {
 /// # Errors
 /// When no node answers for long.
 pub fn wait<T>(
-    cluster: &Cluster,
+    cluster: &ClusterFile,
     mut look: impl FnMut(&ChainsStatus) -> Option<T>,
 ) -> Result<T, String> {
     let mut heard = Instant::now();

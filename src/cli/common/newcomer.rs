@@ -8,7 +8,7 @@ use super::directories;
 use super::file::{base_of, explain};
 use super::members::Change;
 use chainring::address::Address;
-use chainring::config::{Addresses, Cluster, NodeConfig, Tuning, UNRESOLVED};
+use chainring::config::{Addresses, NodeConfig, UNRESOLVED};
 use chainring::internal::ClusterFile;
 use chainring::local::ports::somewhere;
 use chainring::members::Members;
@@ -49,7 +49,7 @@ pub struct Newcomer {
 /// A node that was added.
 pub struct Added {
     /// The cluster, including the new node.
-    pub cluster: Cluster,
+    pub cluster: ClusterFile,
     pub node: NodeConfig,
     /// How many running nodes know of it.
     pub told: usize,
@@ -64,7 +64,7 @@ impl Added {
         command: &str,
         is_wanted: impl Fn(&NodeConfig) -> bool,
     ) -> Option<Self> {
-        let cluster = change.cluster();
+        let cluster = &change.file;
         let node = cluster.nodes.iter().find(|node| {
             let dir = node.directory(base_of(file));
             let list = directories::unused_list(cluster, &dir);
@@ -88,10 +88,9 @@ impl Newcomer {
         command: &str,
     ) -> Result<Added, String> {
         let (base, wrong) = (base_of(file), |error| explain(&error, file));
-        let cluster = before.cluster();
-        self.zone.iter().try_for_each(|_| super::chains::allow_zone(cluster))?;
-        let mut addresses = self.addresses(cluster, before.tuning())?;
-        let mut node = match self.take_leftovers(cluster, base)? {
+        self.zone.iter().try_for_each(|_| super::chains::allow_zone(before))?;
+        let mut addresses = self.addresses(before)?;
+        let mut node = match self.take_leftovers(before, base)? {
             Some((node, earlier)) => {
                 addresses.moves = earlier.moves;
                 addresses.moves += u32::from(addresses != earlier);
@@ -99,7 +98,7 @@ impl Newcomer {
             }
             None => {
                 let gap = fastrand::u32(..GAPS);
-                cluster.newcomer(self.chain, UNRESOLVED, UNRESOLVED, base, gap)?
+                before.newcomer(self.chain, UNRESOLVED, UNRESOLVED, base, gap)?
             }
         };
         let draft = before.with_node(&node, addresses.clone()).map_err(wrong)?;
@@ -116,14 +115,14 @@ impl Newcomer {
             format!("{why}. The next attempt reuses or removes the stores in {}", dir.display())
         })?;
         let node = grown.cluster().node(node.id).map_err(wrong)?.clone();
-        Ok(Added { cluster: grown.cluster().clone(), node, told })
+        Ok(Added { cluster: grown, node, told })
     }
 
     /// Returns the node that an interrupted command has created, if it can still join. Removes the
     /// other stores that were created for a newcomer, never opened, and belong to no node.
     fn take_leftovers(
         &self,
-        cluster: &Cluster,
+        cluster: &ClusterFile,
         base: &Path,
     ) -> Result<Option<(NodeConfig, Addresses)>, String> {
         let highest =
@@ -149,7 +148,7 @@ impl Newcomer {
     }
 
     /// The addresses that were asked for, or free ones that the others can reach.
-    fn addresses(&self, cluster: &Cluster, tuning: &Tuning) -> Result<Addresses, String> {
+    fn addresses(&self, cluster: &ClusterFile) -> Result<Addresses, String> {
         let all_local = cluster.nodes.iter().all(|node| node.udp.ip().is_loopback());
         let local = all_local.then(|| SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into());
         let udp = self.udp.clone().or(local).ok_or(
@@ -157,7 +156,7 @@ impl Newcomer {
              others can reach: give --udp",
         )?;
         let Listen { udp_listen, resp_listen } = self.listen;
-        let usual = || usual_resp(cluster, tuning, &udp).filter(|_| resp_listen.is_none());
+        let usual = || usual_resp(cluster, &udp).filter(|_| resp_listen.is_none());
         let resp = self.resp.clone().or_else(usual).unwrap_or_else(|| udp.clone().with_port(0));
         let mut addresses = Addresses::new(
             with_port(udp, udp_listen, |at| UdpSocket::bind(at)?.local_addr())?,
@@ -165,7 +164,7 @@ impl Newcomer {
         );
         (addresses.udp_listen, addresses.resp_listen) = (udp_listen, resp_listen);
         addresses.zone.clone_from(&self.zone);
-        super::zones::fit(&mut addresses, None, (cluster, tuning))?;
+        super::zones::fit(&mut addresses, None, (cluster, cluster.tuning()))?;
         Ok(addresses)
     }
 }
@@ -191,8 +190,9 @@ pub fn add_chain(
 }
 
 /// Returns the host of `udp` with the client port that all nodes use, if it is free there.
-fn usual_resp(cluster: &Cluster, tuning: &Tuning, udp: &Address) -> Option<Address> {
-    let others: Vec<_> = cluster.nodes.iter().map(|node| tuning.addresses(node).resp).collect();
+fn usual_resp(cluster: &ClusterFile, udp: &Address) -> Option<Address> {
+    let others: Vec<_> =
+        cluster.nodes.iter().map(|node| cluster.tuning().addresses(node).resp).collect();
     let resp = udp.clone().with_port(others.first()?.port());
     let is_usual = others.iter().all(|other| other.port() == resp.port() && *other != resp);
     (is_usual && TcpListener::bind(resp.resolve().ok()?[0]).is_ok()).then_some(resp)

@@ -2,7 +2,8 @@
 //! if this program ends.
 
 use super::chains::{self, Refusal, command};
-use chainring::config::{Cluster, NodeConfig};
+use chainring::config::NodeConfig;
+use chainring::internal::ClusterFile;
 use chainring::internal::WITHOUT_VOTERS;
 use chainring::status::me;
 use chainring_model::internal::metadata::Standing;
@@ -16,7 +17,7 @@ const TURN: Duration = Duration::from_secs(10);
 
 /// An operation with a random id, which may be sent any number of times.
 pub struct Submission<'a> {
-    cluster: &'a Cluster,
+    cluster: &'a ClusterFile,
     id: u64,
     begin: redis::Cmd,
     /// Whether a node may have passed it on without saying so.
@@ -36,7 +37,7 @@ pub enum Untaken {
 
 /// An operation that a cluster has taken.
 pub struct Submitted<'a> {
-    cluster: &'a Cluster,
+    cluster: &'a ClusterFile,
     id: u64,
     /// The newest version of the metadata that a node has had.
     version: u64,
@@ -58,7 +59,7 @@ impl Untaken {
 
 impl<'a> Submission<'a> {
     /// Prepares `CHAINRING <name> <id> <arguments>`.
-    pub fn new(cluster: &'a Cluster, name: &str, arguments: &[String]) -> Self {
+    pub fn new(cluster: &'a ClusterFile, name: &str, arguments: &[String]) -> Self {
         let id = fastrand::u64(..1 << 63);
         let begin = command(name).arg(id).arg(arguments).take();
         Submission { cluster, id, begin, may_be_pending: false }

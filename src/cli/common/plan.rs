@@ -7,6 +7,7 @@ use chainring::config::{
     Cluster, DoorConfig, GivenOut, KEY_FILE, NodeConfig, PerChain, Protocol, RingConfig,
     TimeoutsConfig, Tuning, write,
 };
+use chainring::internal::ClusterFile;
 use chainring::local::ports::{keep, somewhere};
 use chainring::node::stores;
 use chainring_runtime::internal::create_dir_durably;
@@ -71,7 +72,7 @@ const OF_A_RING: &str = "--replicas and --tokens apply only to a ring; remove th
 
 impl Plan {
     /// Reads the cluster that is in the directory, or makes one there.
-    pub fn prepare(&self, dir: &Path) -> Result<Cluster, String> {
+    pub fn prepare(&self, dir: &Path) -> Result<ClusterFile, String> {
         self.draft(dir)?.settle(dir)
     }
 
@@ -266,7 +267,7 @@ impl Draft {
 
     /// Makes the file and the stores, if they are not there, or else sees whether the ports are
     /// free.
-    pub fn settle(self, dir: &Path) -> Result<Cluster, String> {
+    pub fn settle(self, dir: &Path) -> Result<ClusterFile, String> {
         let Draft { mut cluster, is_fresh, plan } = self;
         let file = dir.join(CLUSTER_FILE);
         let make_key = || cluster.make_key(dir).map_err(|error| error.to_string());
@@ -278,7 +279,7 @@ impl Draft {
                     dir.join(KEY_FILE).display()
                 );
             }
-            return Ok(cluster);
+            return load(&file);
         }
         if file.exists() {
             return Err(format!(
@@ -301,7 +302,7 @@ impl Draft {
         write(&file, &cluster.to_text_with(&tuning))
             .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
         directories::finish_cluster(&cluster, dir);
-        Ok(cluster)
+        load(&file)
     }
 }
 

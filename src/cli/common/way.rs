@@ -3,8 +3,9 @@
 //! [`login`] has the user, and [`identity`] what TLS needs.
 
 use crate::cli::common::failure::{Cause, Failure};
-use crate::cli::common::{addresses, identity, login};
+use crate::cli::common::{identity, login};
 use chainring::config::{Cluster, NodeConfig};
+use chainring::internal::ClusterFile;
 use chainring_client::{Connection, Way};
 use redis::{RedisError, RedisResult};
 use serde_json::Value;
@@ -13,12 +14,12 @@ use std::time::Duration;
 /// Connects to a node's client listener. A host name is resolved, and is what its certificate must
 /// name.
 pub fn connect(
-    cluster: &Cluster,
+    cluster: &ClusterFile,
     node: &NodeConfig,
     patience: Duration,
 ) -> Result<RedisResult<Connection>, String> {
-    let address = addresses::resp(node);
-    let mut cluster = cluster.clone();
+    let address = cluster.resp(node);
+    let mut cluster = cluster.cluster().clone();
     if let Some(tls) = cluster.tls.as_mut().filter(|_| address.socket().is_none()) {
         tls.name.get_or_insert(address.host());
     }
@@ -38,7 +39,7 @@ pub fn connect(
 
 /// Connects to the client listener of a node of this cluster: the first that can read keys, or else
 /// the first that answers.
-pub fn connect_to_any(cluster: &Cluster, patience: Duration) -> Result<Connection, String> {
+pub fn connect_to_any(cluster: &ClusterFile, patience: Duration) -> Result<Connection, String> {
     // A node's refusal is a more useful error than another node being down.
     let (mut why, mut refusal) = (String::new(), None);
     let mut chosen = None;
@@ -111,16 +112,19 @@ fn reaches_keys(connection: &mut Connection) -> bool {
 
 /// Parses a reply to `CHAINRING STATUS`, and checks that it is from this node of this cluster.
 /// While a node is down, another cluster on its machine may take its port.
-pub fn said_by(cluster: &Cluster, node: &NodeConfig, said: &str) -> Result<Value, Failure> {
+pub fn said_by(cluster: &ClusterFile, node: &NodeConfig, said: &str) -> Result<Value, Failure> {
     let status: Value = serde_json::from_str(said).unwrap_or_default();
     if !(status["cluster"].is_u64() && status["node"].is_u64()) {
-        return Err(Failure::other_program(node, "its reply is not a node's status"));
+        return Err(Failure::other_program(
+            &cluster.resp(node),
+            "its reply is not a node's status",
+        ));
     }
     if status["cluster"] != cluster.cluster || status["node"] != node.id {
         return Err(Cause::OtherNode.because(format!(
             "the address {} is used by node {} of cluster {}, not by node {} of cluster {}: check \
              that this is the right cluster file, and `resp` in it",
-            addresses::resp(node),
+            cluster.resp(node),
             status["node"],
             status["cluster"],
             node.id,

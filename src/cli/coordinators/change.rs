@@ -4,7 +4,8 @@ use super::compat::Walk;
 use super::group::{AGAIN, Group};
 use crate::cli::common::operations::{Submission, Submitted, UNKNOWN_REPLY, Untaken};
 use crate::cli::me;
-use chainring::config::{Cluster, NodeConfig};
+use chainring::config::NodeConfig;
+use chainring::internal::ClusterFile;
 use chainring_model::internal::metadata::{Goal, Outcome, Stage, Standing};
 use stateright::actor::Id;
 use std::time::{Duration, Instant};
@@ -28,7 +29,7 @@ pub enum Progress {
 
 /// Submits an operation to one of these nodes, once that knows the epoch.
 pub fn submit<'a>(
-    cluster: &'a Cluster,
+    cluster: &'a ClusterFile,
     nodes: &[&'a NodeConfig],
     epoch: u64,
     goal: &Goal,
@@ -78,7 +79,7 @@ impl<'a> Change<'a> {
 
 /// Returns the chain or ring once its coordinators know their view, so that others may be stopped.
 pub fn await_coordinators<'a>(
-    cluster: &'a Cluster,
+    cluster: &'a ClusterFile,
     chain: u32,
     patience: Duration,
 ) -> Result<Group<'a>, String> {
@@ -100,7 +101,7 @@ pub fn await_coordinators<'a>(
 }
 
 /// Names the node of a coordinator for a message.
-pub fn name_of(cluster: &Cluster, coordinator: Id) -> String {
+pub fn name_of(cluster: &ClusterFile, coordinator: Id) -> String {
     let node = cluster.node_of_coordinator(coordinator);
     node.map_or("a node".to_string(), |node| format!("node {}", node.id))
 }

@@ -4,7 +4,8 @@ use crate::cli::common::failure::Cause;
 use crate::cli::common::way;
 use crate::cli::me;
 use crate::cli::status::{self, Chain, Coordinator, Report, RingReport};
-use chainring::config::{Cluster, NodeConfig, Protocol};
+use chainring::config::{NodeConfig, Protocol};
+use chainring::internal::ClusterFile;
 use chainring_model::internal::metadata::{self, least_of_ring};
 use chainring_model::roster::may_recover;
 use serde_json::Value;
@@ -17,7 +18,7 @@ pub const AGAIN: Duration = Duration::from_millis(200);
 
 /// What the nodes say of a chain or the ring at one moment.
 pub struct Group<'a> {
-    pub cluster: &'a Cluster,
+    pub cluster: &'a ClusterFile,
     pub chain: u32,
     /// The epoch of the newest view.
     pub epoch: u64,
@@ -33,7 +34,7 @@ pub struct Group<'a> {
 
 impl<'a> Group<'a> {
     /// Asks all nodes.
-    pub fn look(cluster: &'a Cluster, chain: u32) -> Result<Self, String> {
+    pub fn look(cluster: &'a ClusterFile, chain: u32) -> Result<Self, String> {
         if !cluster.chains().any(|it| it == chain) {
             let chains = cluster.chains().count();
             return Err(format!("there is no chain {chain}; the cluster has {chains}"));
@@ -58,7 +59,7 @@ impl<'a> Group<'a> {
     }
 
     /// Reads the report of a chain.
-    pub fn of_chain(cluster: &'a Cluster, chain: &Chain) -> Result<Self, String> {
+    pub fn of_chain(cluster: &'a ClusterFile, chain: &Chain) -> Result<Self, String> {
         let live = chain.nodes.iter().filter(|it| it.unreachable.is_none());
         let in_view = chain.nodes.iter().filter(|it| it.role.is_in_view());
         let group = Group {
@@ -80,7 +81,7 @@ impl<'a> Group<'a> {
     }
 
     /// Reads the report of the ring.
-    pub fn of_ring(cluster: &'a Cluster, ring: &RingReport) -> Result<Self, String> {
+    pub fn of_ring(cluster: &'a ClusterFile, ring: &RingReport) -> Result<Self, String> {
         let ids = |test: fn(&&status::NodeOfRing) -> bool| {
             ring.nodes.iter().filter(test).filter_map(|it| it.node).collect()
         };
@@ -218,7 +219,7 @@ impl<'a> Group<'a> {
 }
 
 /// An error if the members of a chain or the ring cannot change.
-pub fn needs_coordinators(cluster: &Cluster, chain: u32) -> Result<(), String> {
+pub fn needs_coordinators(cluster: &ClusterFile, chain: u32) -> Result<(), String> {
     if cluster.has_coordinators(chain) {
         return Ok(());
     }
@@ -227,14 +228,14 @@ pub fn needs_coordinators(cluster: &Cluster, chain: u32) -> Result<(), String> {
 
 /// Whether a process of a node is there, even if it does not answer. Fails if this machine lacks
 /// the certificate or the password to ask with.
-pub fn is_running(cluster: &Cluster, node: &NodeConfig) -> Result<bool, String> {
+pub fn is_running(cluster: &ClusterFile, node: &NodeConfig) -> Result<bool, String> {
     way::to(cluster)?;
     let cause = status::probe::<Value>(cluster, node).err().map(|failure| failure.cause);
     Ok(cause.is_none_or(|cause| cause == Cause::Silent || cause.is_refusal()))
 }
 
 /// Returns the coordinator of a replica's node. A node that is not listed keeps the replica's id.
-fn node_of(cluster: &Cluster, replica: u32) -> Id {
+fn node_of(cluster: &ClusterFile, replica: u32) -> Id {
     let node = cluster.nodes.iter().find(|node| node.replica == replica);
     node.map_or(Id::from(replica as usize), NodeConfig::coordinator_actor)
 }

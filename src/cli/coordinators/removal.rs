@@ -4,10 +4,10 @@
 //! changed, sees the answers of all nodes, and also protects nodes of earlier releases.
 
 use super::group::{AGAIN, Group, is_running};
-use crate::cli::common::addresses;
 use crate::cli::common::members::Change;
 use crate::cli::status::{self, Report, RingReport};
-use chainring::config::{Cluster, NodeConfig, Protocol};
+use chainring::config::{NodeConfig, Protocol};
+use chainring::internal::ClusterFile;
 use chainring::members::explain_objection;
 use chainring_model::roster::{Objection, against_removal};
 use chainring_model::{chain, ring};
@@ -20,7 +20,7 @@ const DECISION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the node's chain or ring, if the node may be removed from it.
 pub fn check<'a>(change: &'a Change<'_>, node: &NodeConfig) -> Result<Group<'a>, String> {
-    let cluster = change.cluster();
+    let cluster = &change.file;
     if change.known.answers(node.id) || is_running(cluster, node)? {
         return Err(explain_objection(Objection::Running, cluster, node));
     }
@@ -60,7 +60,7 @@ fn objections(
 }
 
 /// Rebuilds the members of a chain's newest view from the nodes' status.
-fn chain_view(cluster: &Cluster, chain: u32) -> Result<chain::View, String> {
+fn chain_view(cluster: &ClusterFile, chain: u32) -> Result<chain::View, String> {
     let report = Report::of(cluster, &status::ask_each(cluster)?);
     let chain = &report.chains[chain as usize - 1];
     let members = chain.members().map(|member| Id::from(member.actor as usize));
@@ -69,14 +69,14 @@ fn chain_view(cluster: &Cluster, chain: u32) -> Result<chain::View, String> {
 
 /// Rebuilds the old ring of the newest view. A member's tokens follow from its id. With zones
 /// they also depend on earlier views, so this ring is only similar, and the nodes decide.
-fn ring_view(cluster: &Cluster) -> Result<ring::View, String> {
+fn ring_view(cluster: &ClusterFile) -> Result<ring::View, String> {
     let report = RingReport::of(cluster, &status::ask_each(cluster)?);
     let ids = |is_wanted: fn(&&status::NodeOfRing) -> bool| {
         report.nodes.iter().filter(is_wanted).map(|node| Id::from(node.actor as usize))
     };
     let members = ids(|node| node.is_holder() || node.is_given_up());
     let old = ring::Ring::with(members, cluster.ring.tokens, report.replicas);
-    let mut zones = cluster.zones(&addresses::tuning(cluster));
+    let mut zones = cluster.zones(cluster.tuning());
     zones.retain(|replica, _| old.has(*replica));
     let old = old.spread(&zones).filter(|it| it.members() == old.members()).unwrap_or(old);
     let lost = ids(|node| node.is_given_up()).collect();

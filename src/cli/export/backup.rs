@@ -12,8 +12,9 @@ use crate::cli::common::chains::{self, Refusal};
 use crate::cli::common::moves::{is_down_and_empty, of_chain};
 use crate::cli::common::pages::PATIENCE;
 use crate::cli::common::{Where, failure, login, output, way};
-use chainring::config::{Cluster, NodeConfig, Protocol};
+use chainring::config::{NodeConfig, Protocol};
 use chainring::files::Access;
+use chainring::internal::ClusterFile;
 use chainring_client::Connection;
 use chainring_commands::move_state::{ChainsStatus, Role, Status};
 use chainring_commands::shard_map::ShardMap;
@@ -109,7 +110,7 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
 }
 
 /// Returns the status of a cluster whose keys can move, at a time when each key is in a chain.
-fn settled(cluster: &Cluster, left_out: &[u32]) -> Result<Option<ChainsStatus>, String> {
+fn settled(cluster: &ClusterFile, left_out: &[u32]) -> Result<Option<ChainsStatus>, String> {
     let began = Instant::now();
     while cluster.chains().count() > 1 {
         let status = match chains::status(cluster) {
@@ -136,7 +137,7 @@ fn settled(cluster: &Cluster, left_out: &[u32]) -> Result<Option<ChainsStatus>, 
 }
 
 /// Returns the chains that are not among the `chosen` ones, if any are chosen.
-fn left_out(cluster: &Cluster, chosen: &[u32]) -> Result<Vec<u32>, String> {
+fn left_out(cluster: &ClusterFile, chosen: &[u32]) -> Result<Vec<u32>, String> {
     if cluster.protocol == Protocol::Ring && !chosen.is_empty() {
         return Err("a ring has no chains: leave out --chain".to_string());
     }
@@ -149,7 +150,7 @@ fn left_out(cluster: &Cluster, chosen: &[u32]) -> Result<Vec<u32>, String> {
 
 /// Has one of these nodes take a snapshot. Returns the connection to it, and the log index.
 pub(super) fn begin(
-    cluster: &Cluster,
+    cluster: &ClusterFile,
     chain: u32,
     nodes: &[&NodeConfig],
 ) -> Result<(Connection, u64), String> {
@@ -178,7 +179,7 @@ pub(super) fn begin(
 }
 
 /// Connects to a node, and makes sure that it is this one.
-fn connect(cluster: &Cluster, node: &NodeConfig) -> Result<Connection, String> {
+fn connect(cluster: &ClusterFile, node: &NodeConfig) -> Result<Connection, String> {
     let failed = |failure: failure::Failure| format!("node {}: {}", node.id, failure.why);
     let refused = |error| failed(failure::Failure::of(cluster, node, &error));
     let mut connection = way::connect(cluster, node, PATIENCE)?.map_err(refused)?;

@@ -6,12 +6,12 @@
 use super::{Export, backup};
 use crate::cli::common::chains;
 use crate::cli::common::moves::is_down_and_empty;
-use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use chainring_tools::snapshot;
 use std::io::Write;
 
 /// Writes what the export has found to be oversized.
-pub(super) fn copy(cluster: &Cluster, export: &mut Export<impl Write>) -> Result<(), String> {
+pub(super) fn copy(cluster: &ClusterFile, export: &mut Export<impl Write>) -> Result<(), String> {
     let Some(oversized) = &mut export.oversized else { return Ok(()) };
     let (keys, has_functions) = (std::mem::take(&mut oversized.keys), oversized.has_functions);
     let what = match keys.first() {

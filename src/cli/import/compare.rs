@@ -9,7 +9,8 @@ use super::redis_files::Item;
 use crate::cli::common::plural::count;
 use crate::cli::common::source::Source;
 use crate::cli::export::{self, other::Server};
-use chainring::config::{Cluster, Protocol};
+use chainring::config::Protocol;
+use chainring::internal::ClusterFile;
 use chainring_tools::digests::{Digest, Digests, Name};
 use chainring_tools::scan::now;
 use std::collections::BTreeMap;
@@ -22,7 +23,7 @@ const NAMED: u64 = 100;
 const ESTIMATE: u64 = 1000;
 
 /// Succeeds if both sides could be read whole, and are equal.
-pub fn run(source: &Source, cluster: &Cluster) -> Result<(), String> {
+pub fn run(source: &Source, cluster: &ClusterFile) -> Result<(), String> {
     let margin = if Server::connect(source.clone())?.is_version_7() { 0 } else { ESTIMATE };
     let (theirs, mut unread) = export::copy(source)?;
     let (ours, more) = export::copy_cluster(cluster)?;

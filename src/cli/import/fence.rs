@@ -6,7 +6,8 @@
 use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::failure::{Cause, Failure};
 use crate::cli::common::{pages, way};
-use chainring::config::{Cluster, NodeConfig};
+use chainring::config::NodeConfig;
+use chainring::internal::ClusterFile;
 use chainring_client::Connection;
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
@@ -36,13 +37,13 @@ fn note_unfenced(why: &str) {
 }
 
 impl Predecessor {
-    fn at(cluster: &Cluster, node: &NodeConfig) -> Result<Self, Refusal> {
+    fn at(cluster: &ClusterFile, node: &NodeConfig) -> Result<Self, Refusal> {
         let (begun, is_running, millis) = chains::ask(cluster, node, &command("LASTRESTORE"))?;
         Ok(Predecessor { begun, is_running, deadline: Duration::from_millis(millis) })
     }
 
     /// Asks for the last restore. Returns `None` if the cluster or the user cannot have a fence.
-    pub fn find(cluster: &Cluster) -> Option<Self> {
+    pub fn find(cluster: &ClusterFile) -> Option<Self> {
         let began = Instant::now();
         let mut why = String::new();
         for node in &cluster.nodes {
@@ -67,7 +68,7 @@ impl Predecessor {
     ///
     /// # Errors
     /// When another restore has begun in the meantime, or a node may still have such writes.
-    pub fn replace(self, cluster: &Cluster) -> Result<Fence, String> {
+    pub fn replace(self, cluster: &ClusterFile) -> Result<Fence, String> {
         let id = fastrand::u64(..1 << 63);
         let Some(begun) = self.begin(cluster, id)? else { return Ok(Fence(None)) };
         if !self.is_running {
@@ -91,7 +92,7 @@ impl Predecessor {
     }
 
     /// Returns the version in which this restore begins, or `None` if the voters do not answer.
-    fn begin(self, cluster: &Cluster, id: u64) -> Result<Option<u64>, String> {
+    fn begin(self, cluster: &ClusterFile, id: u64) -> Result<Option<u64>, String> {
         let begin = command("BEGINRESTORE").arg(id).arg(self.begun).take();
         let mut refusals = Vec::new();
         for node in &cluster.nodes {
@@ -112,7 +113,7 @@ impl Predecessor {
 }
 
 /// Returns whether a node knows the restore that began in this version, or has no process.
-fn has_shut_out(cluster: &Cluster, node: &NodeConfig, begun: u64) -> bool {
+fn has_shut_out(cluster: &ClusterFile, node: &NodeConfig, begun: u64) -> bool {
     let began = Instant::now();
     while began.elapsed() < PATIENCE {
         if let Ok(Err(error)) = way::connect(cluster, node, PATIENCE)
@@ -130,7 +131,7 @@ fn has_shut_out(cluster: &Cluster, node: &NodeConfig, begun: u64) -> bool {
 
 impl Fence {
     /// Connects to any node, for only as long as this restore is the running one.
-    pub fn connect(self, cluster: &Cluster) -> Result<Connection, String> {
+    pub fn connect(self, cluster: &ClusterFile) -> Result<Connection, String> {
         let began = Instant::now();
         loop {
             let mut connection = way::connect_to_any(cluster, pages::PATIENCE)?;
@@ -145,7 +146,7 @@ impl Fence {
     }
 
     /// Ends this restore. Returns `false` if another one has replaced it.
-    pub fn end(self, cluster: &Cluster) -> bool {
+    pub fn end(self, cluster: &ClusterFile) -> bool {
         let Some(id) = self.0 else { return true };
         let end = command("ENDRESTORE").arg(id).take();
         let mut replies = cluster.nodes.iter().map(|node| chains::ask(cluster, node, &end));

@@ -11,7 +11,7 @@ use super::fence::Fence;
 use crate::cli::common::archive::Manifest;
 use crate::cli::common::pages;
 use crate::cli::common::way::explain_read as explain;
-use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use chainring_client::Connection;
 use chainring_runtime::clock::{BootClock, Clock};
 use redis::Value;
@@ -34,7 +34,7 @@ const HELD_UP: &str = "it was held up, and another restore may have run";
 /// The keys of one backup in one cluster.
 #[derive(Clone)]
 pub struct Marker {
-    cluster: Cluster,
+    cluster: ClusterFile,
     fence: Fence,
     incomplete: String,
     running: String,
@@ -59,7 +59,7 @@ impl Lease {
 pub struct Marked(Marker, SyncSender<()>, JoinHandle<()>);
 
 impl Marker {
-    pub fn of(cluster: &Cluster, manifest: &Manifest) -> Self {
+    pub fn of(cluster: &ClusterFile, manifest: &Manifest) -> Self {
         let incomplete = format!("chainring:restoring:{}:{}", manifest.cluster, manifest.began);
         let (running, own) = (format!("{incomplete}:running"), fastrand::u64(..).to_string());
         let cluster = cluster.clone();

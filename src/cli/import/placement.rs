@@ -4,7 +4,6 @@ use crate::cli::common::file;
 use crate::cli::common::machines::on_this_machine;
 use crate::cli::common::moves::{self, wait};
 use crate::cli::common::newcomer::add_chain;
-use chainring::config::Cluster;
 use chainring::internal::ClusterFile;
 use chainring::local::ports::somewhere;
 use chainring_commands::internal::task::{Sources, Wish};
@@ -46,7 +45,7 @@ pub fn hidden(file: &ClusterFile) -> Result<ClusterFile, String> {
 
 /// Repeats the moves that have led to `map`, or says why the cluster cannot have that placement. In
 /// cluster mode only slots can move, so each range goes to its final chain.
-pub fn repeat(cluster: &Cluster, map: &ShardMap) -> Result<(), String> {
+pub fn repeat(cluster: &ClusterFile, map: &ShardMap) -> Result<(), String> {
     let (count, first) = (cluster.chains().count() as u32, map.base().chains);
     let is_named = |rule: &Rule| rule.to < count && rule.from.is_none_or(|from| from < count);
     if count == 1 || map.rules().is_empty() && first > 1 {

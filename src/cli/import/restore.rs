@@ -14,7 +14,7 @@ use super::staging::Staging;
 use super::writes::Writes;
 use super::{has_keys, placement, write};
 use crate::cli::common::archive::{Archive, Manifest};
-use crate::cli::common::file::{self, CLUSTER_FILE, USUAL_DIR, find, read};
+use crate::cli::common::file::{self, CLUSTER_FILE, USUAL_DIR, find, load};
 use crate::cli::common::keys::DATABASES;
 use crate::cli::common::pages::{self, PATIENCE};
 use crate::cli::common::plan::{Plan, ProtocolName};
@@ -22,7 +22,8 @@ use crate::cli::common::plural::count;
 use crate::cli::common::way::explain_read as explain;
 use crate::cli::common::{login, way};
 use crate::cli::me;
-use chainring::config::{Cluster, Protocol};
+use chainring::config::Protocol;
+use chainring::internal::ClusterFile;
 use chainring::local::processes::{How, Processes};
 use chainring_commands::shard_map::Hashing;
 use clap::Args;
@@ -72,7 +73,7 @@ pub fn run(args: &RestoreArgs) -> Result<ExitCode, String> {
     let archive = Archive::open(&args.file).map_err(nothing)?;
     let description = archive.manifest.describe();
     if let Some(file) = &args.into {
-        let cluster = read(&find(Some(file), None))?;
+        let cluster = load(&find(Some(file), None))?;
         Source::of(archive, cluster.protocol)?.fill(&cluster, true)?;
         say!("Restored {description}");
         return Ok(ExitCode::SUCCESS);
@@ -133,12 +134,11 @@ fn create(
     let grown = placement::with_chains(&path, chains).map_err(nothing)?;
     let hidden = placement::hidden(&grown).map_err(nothing)?;
     file::save(&path, &hidden).map_err(nothing)?;
-    let cluster = hidden.cluster();
     let mut processes = Processes::new(&built, How::default());
     // The new cluster has no users, whichever the environment names for the old one.
     login::go_without();
-    let ids = cluster.nodes.iter().map(|node| node.id);
-    let filled = processes.start(ids).and_then(|()| source.fill(cluster, false));
+    let ids = hidden.nodes.iter().map(|node| node.id);
+    let filled = processes.start(ids).and_then(|()| source.fill(&hidden, false));
     let has_stopped = processes.stop();
     filled.map_err(nothing)?;
     if !has_stopped {
@@ -151,7 +151,7 @@ fn create(
 
 /// Refuses a cluster that has keys, unless they are those of an incomplete restore of this backup.
 /// Returns whether there is one.
-fn check_target(cluster: &Cluster, marker: &Marker) -> Result<bool, String> {
+fn check_target(cluster: &ClusterFile, marker: &Marker) -> Result<bool, String> {
     let is_incomplete = marker.await_end()?;
     let mut connection = way::connect_to_any(cluster, PATIENCE)?;
     let databases = (0..DATABASES).collect();
@@ -178,7 +178,7 @@ impl Source {
 
     /// Writes all keys into a running cluster. `stays` says whether the cluster is kept, partly
     /// filled, after a failure.
-    fn fill(&mut self, cluster: &Cluster, stays: bool) -> Result<(), String> {
+    fn fill(&mut self, cluster: &ClusterFile, stays: bool) -> Result<(), String> {
         let predecessor = stays.then(|| Predecessor::find(cluster)).flatten();
         let marker = Marker::of(cluster, &self.archive.manifest);
         // A restore that is refused must not replace a running one.
@@ -195,7 +195,7 @@ impl Source {
     fn fill_behind(
         &mut self,
         fence: Fence,
-        cluster: &Cluster,
+        cluster: &ClusterFile,
         marker: Marker,
         stays: bool,
     ) -> Result<(), String> {
@@ -217,7 +217,12 @@ impl Source {
         written.map_err(|why| format!("the restore is incomplete: {why}{rest}"))
     }
 
-    fn write_all(&mut self, cluster: &Cluster, fence: Fence, lease: Lease) -> Result<(), String> {
+    fn write_all(
+        &mut self,
+        cluster: &ClusterFile,
+        fence: Fence,
+        lease: Lease,
+    ) -> Result<(), String> {
         let mut writes = Writes::behind(cluster, fence, lease)?;
         let claims = write(&mut self.backup, &self.contents, &mut writes)?;
         match (writes.refused(), writes.refused_libraries) {
@@ -229,7 +234,7 @@ impl Source {
     }
 
     /// Restores `notify-keyspace-events`, which a ring lacks.
-    fn set_notifications(&self, cluster: &Cluster, fence: Fence) -> Result<(), String> {
+    fn set_notifications(&self, cluster: &ClusterFile, fence: Fence) -> Result<(), String> {
         let flags = &self.archive.manifest.notifications;
         if flags.is_empty() {
             return Ok(());

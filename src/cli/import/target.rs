@@ -10,7 +10,7 @@ use crate::cli::common::keys::DATABASES;
 use crate::cli::common::pages::{PATIENCE, PAUSE, is_node_failure};
 use crate::cli::common::plural::count;
 use crate::cli::common::way;
-use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use chainring_client::Connection;
 use chainring_commands::import_state::plan::{self, History, Load};
 use chainring_commands::import_state::{COMPLETE, ImportState};
@@ -61,7 +61,7 @@ pub struct Totals {
 }
 
 pub struct Target {
-    cluster: Cluster,
+    cluster: ClusterFile,
     connection: Connection,
     map: ShardMap,
     /// The [active](ShardMap::active) chains.
@@ -80,7 +80,7 @@ pub struct Target {
 
 impl Target {
     /// Connects and reads the state. A new cluster takes a moment to reach its feature level.
-    pub fn connect(cluster: Cluster, map: &ShardMap) -> Result<Self, String> {
+    pub fn connect(cluster: ClusterFile, map: &ShardMap) -> Result<Self, String> {
         let (mut target, began) = (Target::open(cluster, map)?, Instant::now());
         let mut has_said = false;
         while let Err(why) = target.read_state() {
@@ -96,7 +96,7 @@ impl Target {
     }
 
     /// Connects without reading the state.
-    pub fn open(cluster: Cluster, map: &ShardMap) -> Result<Self, String> {
+    pub fn open(cluster: ClusterFile, map: &ShardMap) -> Result<Self, String> {
         let chain = |chain: &u32| {
             let found =
                 map.key_in(*chain).and_then(|(db, key)| Some((db, String::from_utf8(key).ok()?)));

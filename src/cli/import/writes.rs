@@ -9,7 +9,7 @@ use super::marker::Lease;
 use crate::cli::common::keys::{Command, Word};
 use crate::cli::common::pages::{PATIENCE, PAUSE, is_node_failure};
 use crate::cli::common::way;
-use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use chainring_client::Connection;
 use chainring_tools::sorter;
 use redis::{ConnectionLike, RedisError, Value};
@@ -28,7 +28,7 @@ pub type Name = (u32, Word);
 
 /// An import under way.
 pub struct Writes {
-    cluster: Cluster,
+    cluster: ClusterFile,
     connection: Connection,
     /// The restore that each connection is bound to.
     fence: Fence,
@@ -55,7 +55,7 @@ pub struct Writes {
 }
 
 impl Writes {
-    pub fn new(cluster: Cluster, connection: Connection) -> Self {
+    pub fn new(cluster: ClusterFile, connection: Connection) -> Self {
         let (waiting, again, refused) = Default::default();
         let (selected, dropped) = (None, None);
         Writes {
@@ -76,7 +76,7 @@ impl Writes {
     }
 
     /// Writes only for as long as a restore is the running one.
-    pub fn behind(cluster: &Cluster, fence: Fence, lease: Lease) -> Result<Self, String> {
+    pub fn behind(cluster: &ClusterFile, fence: Fence, lease: Lease) -> Result<Self, String> {
         let writes = Writes::new(cluster.clone(), fence.connect(cluster)?);
         Ok(Writes { fence, lease: Some(lease), ..writes })
     }

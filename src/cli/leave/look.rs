@@ -5,7 +5,8 @@ use crate::cli::common::plural::count;
 use crate::cli::coordinators::group::Group;
 use crate::cli::me;
 use crate::cli::status::{self, NodeOfRing, Report, RingReport};
-use chainring::config::{Cluster, NodeConfig, Protocol};
+use chainring::config::{NodeConfig, Protocol};
+use chainring::internal::ClusterFile;
 
 /// The answers of all nodes to one request for their status.
 pub struct Look<'a> {
@@ -21,7 +22,7 @@ pub struct Look<'a> {
 
 impl<'a> Look<'a> {
     /// Asks the nodes.
-    pub fn at(file: &Where, cluster: &'a Cluster, node: &NodeConfig) -> Result<Self, String> {
+    pub fn at(file: &Where, cluster: &'a ClusterFile, node: &NodeConfig) -> Result<Self, String> {
         let id = node.id;
         let (group, why, waits) = match cluster.protocol {
             Protocol::Chain => {

@@ -2,7 +2,7 @@
 
 use crate::cli::common::file::{self, base_of};
 use crate::cli::common::members::Known;
-use crate::cli::common::{Where, addresses, directories};
+use crate::cli::common::{Where, directories};
 use chainring::config::{Cluster, NodeConfig, Tuning};
 use chainring::internal::ClusterFile;
 use chainring::members::Members;
@@ -59,7 +59,6 @@ impl WhichNode {
     }
 
     fn find(&self, file: ClusterFile, config: &Path) -> Result<Identified, String> {
-        addresses::remember(&file);
         let cluster = file.cluster();
         let node = match &self.host {
             Some(host) => at_host(cluster, file.tuning(), host, config)?,

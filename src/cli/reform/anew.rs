@@ -9,7 +9,7 @@ use crate::cli::common::chains::OLD_PLACEMENT;
 use crate::cli::common::plural::count;
 use crate::cli::me;
 use crate::cli::status::{self, Chain, NodeOfChain, Role};
-use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use chainring_model::chain::encoding::REBOOTSTRAPPED;
 use std::process::ExitCode;
 use std::time::Instant;
@@ -26,7 +26,7 @@ struct Anew {
 }
 
 /// Tells the node to re-bootstrap the chain, and waits for the coordinators' decision.
-pub(super) fn run(args: &ReformArgs, cluster: &Cluster, node: u32) -> Result<ExitCode, String> {
+pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result<ExitCode, String> {
     let of_node = cluster.node(node).map_err(|error| error.to_string())?;
     let look = || -> Result<Chain, String> {
         let report = super::chain::look(&args.cluster, cluster)?;

@@ -8,7 +8,7 @@ use super::{AGAIN, PATIENCE, ReformArgs, confirmed, if_they_are_lost, list, once
 use crate::cli::common::Where;
 use crate::cli::me;
 use crate::cli::status::{self, Answer, Chain, Report};
-use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use chainring::status::NodeStatus;
 use std::process::ExitCode;
 use std::time::Instant;
@@ -24,7 +24,7 @@ struct Lost {
 }
 
 /// Tells the coordinators to go on without members that are gone, and waits for their decision.
-pub(super) fn run(args: &ReformArgs, cluster: &Cluster) -> Result<ExitCode, String> {
+pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile) -> Result<ExitCode, String> {
     let named = match &args.range {
         Some(node) => Some(node.parse().map_err(|_| format!("`{node}` is not a node id"))?),
         None if args.all => None,
@@ -55,7 +55,7 @@ pub(super) fn run(args: &ReformArgs, cluster: &Cluster) -> Result<ExitCode, Stri
     Ok(ExitCode::SUCCESS)
 }
 
-fn give_up(place: &Where, cluster: &Cluster, lost: &Lost) -> Result<(), String> {
+fn give_up(place: &Where, cluster: &ClusterFile, lost: &Lost) -> Result<(), String> {
     let (epoch, actors) = (lost.epoch.to_string(), lost.actors.iter().map(u32::to_string));
     let order = ["REFORM".to_string(), epoch].into_iter().chain(actors).collect::<Vec<_>>();
     let order: Vec<_> = order.iter().map(String::as_str).collect();
@@ -98,7 +98,7 @@ fn give_up(place: &Where, cluster: &Cluster, lost: &Lost) -> Result<(), String> 
     ))
 }
 
-pub(super) fn look(place: &Where, cluster: &Cluster) -> Result<Report, String> {
+pub(super) fn look(place: &Where, cluster: &ClusterFile) -> Result<Report, String> {
     let answers: Vec<Answer<NodeStatus>> = status::ask_all(place, cluster)?;
     Ok(Report::of(cluster, &answers))
 }

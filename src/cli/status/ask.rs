@@ -3,7 +3,8 @@
 use crate::cli::common::failure::{Cause, Failure};
 use crate::cli::common::members::UNTIL_SILENT;
 use crate::cli::common::{Where, way};
-use chainring::config::{Cluster, NodeConfig};
+use chainring::config::NodeConfig;
+use chainring::internal::ClusterFile;
 use redis::FromRedisValue;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -21,7 +22,7 @@ pub type Answer<T> = Result<T, String>;
 pub type Probed<T> = Result<T, Failure>;
 
 /// Fetches one node's status.
-pub fn probe<T: DeserializeOwned>(cluster: &Cluster, node: &NodeConfig) -> Probed<T> {
+pub fn probe<T: DeserializeOwned>(cluster: &ClusterFile, node: &NodeConfig) -> Probed<T> {
     // The password or a certificate cannot be read.
     let unread = |why| Cause::Password.because(why);
     let connection = way::connect(cluster, node, PATIENCE).map_err(unread)?;
@@ -40,7 +41,7 @@ pub fn probe<T: DeserializeOwned>(cluster: &Cluster, node: &NodeConfig) -> Probe
 
 /// Fails if no node answered and one refused this program. The cluster's state is then unknown, not
 /// down.
-pub fn refusal<T>(cluster: &Cluster, replies: &[Probed<T>]) -> Result<(), Failure> {
+pub fn refusal<T>(cluster: &ClusterFile, replies: &[Probed<T>]) -> Result<(), Failure> {
     if replies.iter().any(Result::is_ok) {
         return Ok(());
     }
@@ -53,14 +54,16 @@ pub fn refusal<T>(cluster: &Cluster, replies: &[Probed<T>]) -> Result<(), Failur
 }
 
 /// Fetches every node's status. It fails if none answers and one refuses this program.
-pub fn ask_each<T: DeserializeOwned + Send>(cluster: &Cluster) -> Result<Vec<Answer<T>>, String> {
+pub fn ask_each<T: DeserializeOwned + Send>(
+    cluster: &ClusterFile,
+) -> Result<Vec<Answer<T>>, String> {
     let replies = way::for_each(cluster, |_, node| probe(cluster, node));
     refusal(cluster, &replies).map_err(|failure| failure.why)?;
     Ok(replies.into_iter().map(|reply| reply.map_err(|failure| failure.why)).collect())
 }
 
 /// Like [`ask_each`], but fails whenever no node answers.
-pub fn ask_all<T>(place: &Where, cluster: &Cluster) -> Result<Vec<Answer<T>>, String>
+pub fn ask_all<T>(place: &Where, cluster: &ClusterFile) -> Result<Vec<Answer<T>>, String>
 where
     T: DeserializeOwned + Send,
 {
@@ -76,8 +79,8 @@ where
 
 /// Returns the replicas and coordinators of the nodes that answer this program or their peers. A
 /// node that only its peers hear may just have stopped, so they get time to notice that.
-pub fn answering(cluster: &Cluster) -> BTreeSet<Id> {
-    let (start, mut reached) = (Instant::now(), cluster.clone());
+pub fn answering(cluster: &ClusterFile) -> BTreeSet<Id> {
+    let (start, mut reached) = (Instant::now(), cluster.cluster().clone());
     loop {
         let is_late = start.elapsed() >= UNTIL_SILENT;
         let replies = way::for_each(&reached, |_, node| probe::<Value>(cluster, node));
@@ -98,7 +101,7 @@ pub fn answering(cluster: &Cluster) -> BTreeSet<Id> {
 
 /// Sends a `CHAINRING` subcommand to a node.
 pub fn tell<T: FromRedisValue>(
-    cluster: &Cluster,
+    cluster: &ClusterFile,
     node: &NodeConfig,
     words: &[&str],
 ) -> Result<T, String> {
@@ -116,7 +119,7 @@ pub fn tell<T: FromRedisValue>(
 
 /// Sends an operator's `CHAINRING` subcommand. It checks the node's identity first, since a node of
 /// another cluster at that address would obey too.
-pub fn order(cluster: &Cluster, node: &NodeConfig, words: &[&str]) -> Result<(), String> {
+pub fn order(cluster: &ClusterFile, node: &NodeConfig, words: &[&str]) -> Result<(), String> {
     probe::<Value>(cluster, node).map_err(|failure| failure.why)?;
     tell(cluster, node, words)
 }

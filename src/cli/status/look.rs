@@ -8,9 +8,10 @@ use super::ring::RingReport;
 use super::verdict::{SETTLES, State, Verdict};
 use super::words::nodes;
 use crate::cli::common::failure::{Cause, Failure};
-use crate::cli::common::{addresses, way};
+use crate::cli::common::way;
 use crate::cli::me;
-use chainring::config::{Cluster, NodeConfig, Protocol};
+use chainring::config::{NodeConfig, Protocol};
+use chainring::internal::ClusterFile;
 use chainring::status::{NodeStatus, RingNodeStatus};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -41,12 +42,12 @@ pub type Waiting = BTreeMap<u32, u64>;
 trait Survey: Display + Serialize {
     type Status: Clone + DeserializeOwned + Send;
 
-    fn of(cluster: &Cluster, answers: &[Answer<Self::Status>]) -> Self;
+    fn of(cluster: &ClusterFile, answers: &[Answer<Self::Status>]) -> Self;
 
     /// Whether its peers hear a node; `None` if none that watches it was asked.
     fn hears(&self, node: &NodeConfig) -> Option<bool>;
 
-    fn verdict(&self, cluster: &Cluster, absent: &Absences) -> Verdict;
+    fn verdict(&self, cluster: &ClusterFile, absent: &Absences) -> Verdict;
 
     /// Returns the chains that have one coordinator, and members enough for three.
     fn with_one_coordinator(&self) -> Vec<u32>;
@@ -73,7 +74,7 @@ trait Survey: Display + Serialize {
 impl Survey for Report {
     type Status = NodeStatus;
 
-    fn of(cluster: &Cluster, answers: &[Answer<NodeStatus>]) -> Self {
+    fn of(cluster: &ClusterFile, answers: &[Answer<NodeStatus>]) -> Self {
         Report::of(cluster, answers)
     }
 
@@ -85,7 +86,7 @@ impl Survey for Report {
         Some(place.role.is_in_view() && asked.all(|one| !one.suspects.contains(&node.id)))
     }
 
-    fn verdict(&self, cluster: &Cluster, absent: &Absences) -> Verdict {
+    fn verdict(&self, cluster: &ClusterFile, absent: &Absences) -> Verdict {
         Report::verdict(self, cluster, absent)
     }
 
@@ -137,7 +138,7 @@ impl Survey for Report {
 impl Survey for RingReport {
     type Status = RingNodeStatus;
 
-    fn of(cluster: &Cluster, answers: &[Answer<RingNodeStatus>]) -> Self {
+    fn of(cluster: &ClusterFile, answers: &[Answer<RingNodeStatus>]) -> Self {
         RingReport::of(cluster, answers)
     }
 
@@ -160,7 +161,7 @@ impl Survey for RingReport {
         self.taken_out = nodes.filter(|node| health.is_leaving(*node)).collect();
     }
 
-    fn verdict(&self, _: &Cluster, absent: &Absences) -> Verdict {
+    fn verdict(&self, _: &ClusterFile, absent: &Absences) -> Verdict {
         RingReport::verdict(self, absent)
     }
 }
@@ -169,14 +170,18 @@ impl Survey for RingReport {
 ///
 /// # Errors
 /// When no node answers and one refuses this program, so that the status is unknown.
-pub fn look(cluster: &Cluster, base: Option<&Path>, json: bool) -> Result<Look, Failure> {
+pub fn look(cluster: &ClusterFile, base: Option<&Path>, json: bool) -> Result<Look, Failure> {
     match cluster.protocol {
         Protocol::Chain => look_at::<Report>(cluster, base, json),
         Protocol::Ring => look_at::<RingReport>(cluster, base, json),
     }
 }
 
-fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Result<Look, Failure> {
+fn look_at<R: Survey>(
+    cluster: &ClusterFile,
+    base: Option<&Path>,
+    json: bool,
+) -> Result<Look, Failure> {
     let start = Instant::now();
     let mut replies: Vec<Probed<Reply<R::Status>>> =
         way::for_each(cluster, |_, node| probe(cluster, node));
@@ -234,10 +239,11 @@ fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Res
 }
 
 /// Lists the nodes of each zone, if there are any zones.
-fn zones(cluster: &Cluster) -> Option<String> {
+fn zones(cluster: &ClusterFile) -> Option<String> {
     let mut zones = BTreeMap::<String, BTreeSet<u32>>::new();
     for node in &cluster.nodes {
-        addresses::zone(node)
+        cluster
+            .zone(node)
             .into_iter()
             .for_each(|it| _ = zones.entry(it).or_default().insert(node.id));
     }
@@ -262,7 +268,7 @@ struct Said<R> {
 }
 
 impl<R: Display + Serialize> Said<R> {
-    fn text(&self, cluster: &Cluster, json: bool) -> String {
+    fn text(&self, cluster: &ClusterFile, json: bool) -> String {
         if json {
             // Serializing these plain values to JSON cannot fail.
             return serde_json::to_string_pretty(self).unwrap_or_default();

@@ -1,9 +1,9 @@
 //! The combined status of a cluster of chains.
 
 use super::links::Links;
-use crate::cli::common::addresses;
 use chainring::address::Address;
 use chainring::config::{Cluster, NodeConfig};
+use chainring::internal::ClusterFile;
 use chainring::status::{Learning, NodeStatus, ViewStatus};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -142,7 +142,7 @@ type Answer = Result<NodeStatus, String>;
 impl Report {
     /// Puts the answers of a cluster's nodes together; there is one for each node, in the file's
     /// order.
-    pub fn of(cluster: &Cluster, answers: &[Answer]) -> Self {
+    pub fn of(cluster: &ClusterFile, answers: &[Answer]) -> Self {
         let chain = |chain| Chain::of(chain, cluster, answers);
         let links = Links::of(answers.iter().filter_map(|answer| answer.as_ref().ok()));
         let chains = cluster.chains().map(chain).collect();
@@ -163,7 +163,7 @@ impl Chain {
         self.nodes.iter().filter(|place| place.role.is_member())
     }
 
-    fn of(chain: u32, cluster: &Cluster, answers: &[Answer]) -> Self {
+    fn of(chain: u32, cluster: &ClusterFile, answers: &[Answer]) -> Self {
         let view = newest_view(chain, cluster, answers);
         let nodes = || cluster.nodes.iter().zip(answers).filter(|(node, _)| node.chain == chain);
         let of_actor = |actor| nodes().find(|(node, _)| node.replica == actor);
@@ -184,10 +184,10 @@ impl Chain {
         };
         let view = &known.view;
         let mut places: Vec<_> = (view.members.iter().chain(&view.learner))
-            .map(|actor| known.place(*actor, of_actor(*actor)))
+            .map(|actor| known.place(cluster, *actor, of_actor(*actor)))
             .collect();
         let others = nodes().filter(|(node, _)| !known.contains(node.replica));
-        places.extend(others.map(|found| known.place(found.0.replica, Some(found))));
+        places.extend(others.map(|found| known.place(cluster, found.0.replica, Some(found))));
         let coordinators = view.coordinators.iter().map(|&actor| {
             let (node, answer) = seat(cluster, answers, actor);
             let status = answer.and_then(|answer| answer.as_ref().ok()?.coordinator.as_ref());
@@ -211,7 +211,11 @@ impl Chain {
 }
 
 /// The number of the node in which a coordinator runs, and its answer; 0 if the file lacks it.
-pub(super) fn seat<'a, T>(cluster: &Cluster, answers: &'a [T], actor: u32) -> (u32, Option<&'a T>) {
+pub(super) fn seat<'a, T>(
+    cluster: &ClusterFile,
+    answers: &'a [T],
+    actor: u32,
+) -> (u32, Option<&'a T>) {
     let mut all = cluster.nodes.iter().zip(answers);
     let found = all.find(|(node, _)| usize::from(node.coordinator_actor()) == actor as usize);
     found.map_or((0, None), |(node, answer)| (node.id, Some(answer)))
@@ -231,7 +235,7 @@ pub(super) fn as_at_first(cluster: &Cluster) -> Cluster {
 }
 
 /// The newest view that any node knows of a chain; the first one, if no node can be asked.
-fn newest_view(chain: u32, cluster: &Cluster, answers: &[Answer]) -> ViewStatus {
+fn newest_view(chain: u32, cluster: &ClusterFile, answers: &[Answer]) -> ViewStatus {
     let answers = answers.iter().filter_map(|answer| answer.as_ref().ok());
     let views = answers.flat_map(|node| {
         let replica = (node.replica.chain == chain).then_some(&node.replica.view);
@@ -274,7 +278,12 @@ impl Known {
         }
     }
 
-    fn place(&self, actor: u32, found: Option<(&NodeConfig, &Answer)>) -> NodeOfChain {
+    fn place(
+        &self,
+        cluster: &ClusterFile,
+        actor: u32,
+        found: Option<(&NodeConfig, &Answer)>,
+    ) -> NodeOfChain {
         let role = self.role(actor, found.is_some_and(|(node, _)| node.joins));
         let unreachable = match found {
             None => Some(super::NOT_HERE.to_string()),
@@ -306,7 +315,7 @@ impl Known {
             version: answered.map(|answer| answer.version.clone()),
             node: node.map(|node| node.id),
             actor,
-            resp: node.map(addresses::resp),
+            resp: node.map(|node| cluster.resp(node)),
             role,
             unreachable,
             replica,

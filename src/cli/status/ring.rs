@@ -4,10 +4,10 @@ use super::Answer;
 use super::links::Links;
 use super::report::{Coordinator, as_at_first, seat};
 use super::words::{Row, unheard, write_rows};
-use crate::cli::common::addresses;
 use crate::cli::common::plural::count;
 use chainring::address::Address;
-use chainring::config::{Cluster, NodeConfig};
+use chainring::config::NodeConfig;
+use chainring::internal::ClusterFile;
 use chainring::status::{
     RingCoordinatorStatus, RingCopiesStatus, RingLostStatus, RingMember, RingNodeStatus,
     RingViewStatus,
@@ -126,7 +126,7 @@ pub enum Role {
 impl RingReport {
     /// Puts the answers of a ring's nodes together; there is one for each node, in the file's
     /// order.
-    pub fn of(cluster: &Cluster, answers: &[Answer<RingNodeStatus>]) -> Self {
+    pub fn of(cluster: &ClusterFile, answers: &[Answer<RingNodeStatus>]) -> Self {
         let answered = || answers.iter().filter_map(|answer| answer.as_ref().ok());
         let deciding = || answered().filter_map(|node| node.coordinator.as_ref());
         let views = answered().map(|node| &node.replica.view);
@@ -147,7 +147,7 @@ impl RingReport {
         let others = cluster.nodes.iter().map(|node| node.replica);
         let others = others.filter(|actor| !actors.contains(actor));
         let all = actors.iter().copied().chain(others);
-        let nodes: Vec<_> = all.map(|actor| known.place(actor, found(actor))).collect();
+        let nodes: Vec<_> = all.map(|actor| known.place(cluster, actor, found(actor))).collect();
         let coordinators = view.coordinators.iter().map(|&actor| {
             let (node, answer) = seat(cluster, answers, actor);
             let status = answer.and_then(|answer| answer.as_ref().ok()?.coordinator.as_ref());
@@ -254,7 +254,7 @@ struct Heard<'a> {
 }
 
 impl<'a> Heard<'a> {
-    fn of(cluster: &Cluster, answers: &'a [Answer<RingNodeStatus>], actors: &[u32]) -> Self {
+    fn of(cluster: &ClusterFile, answers: &'a [Answer<RingNodeStatus>], actors: &[u32]) -> Self {
         let (mut asked, mut unasked) = (Vec::new(), BTreeMap::new());
         for (node, answer) in actors.iter().map(|actor| seat(cluster, answers, *actor)) {
             match answer {
@@ -322,6 +322,7 @@ struct Known<'a> {
 impl Known<'_> {
     fn place(
         &self,
+        cluster: &ClusterFile,
         actor: u32,
         found: Option<(&NodeConfig, &Answer<RingNodeStatus>)>,
     ) -> NodeOfRing {
@@ -350,7 +351,7 @@ impl Known<'_> {
             version: answered.map(|answer| answer.version.clone()),
             node: node.map(|node| node.id),
             actor,
-            resp: node.map(addresses::resp),
+            resp: node.map(|node| cluster.resp(node)),
             role,
             unreachable,
             epoch: replica.map(|replica| replica.view.epoch),
@@ -518,7 +519,7 @@ mod tests {
         let nodes =
             [node(1, "coordinator = 31"), node(2, ""), node(3, ""), node(4, "joins = true")];
         let text = format!("cluster = 9\nprotocol = \"ring\"\n{}", nodes.concat());
-        let cluster = Cluster::parse(&text).expect("a cluster file");
+        let cluster = ClusterFile::parse(text).expect("a cluster file");
         let member = |actor| RingMember { actor, tokens: 64, share: 33.3 };
         let view = RingViewStatus {
             epoch: 7,
@@ -588,7 +589,7 @@ ring, epoch 7 (joint): 2 members, 3 replicas per key, 257 ranges
         assert_eq!(said.trim_end(), expected.replace("PROGRAM", &crate::cli::me()).trim_end());
     }
 
-    fn ring_of_three() -> Cluster {
+    fn ring_of_three() -> ClusterFile {
         let node = |id: u32| {
             format!(
                 "[[node]]\nid = {id}\nudp = \"127.0.0.1:700{id}\"\nresp = \"127.0.0.1:800{id}\"\n\
@@ -596,7 +597,7 @@ ring, epoch 7 (joint): 2 members, 3 replicas per key, 257 ranges
             )
         };
         let nodes: String = (1..=3).map(node).collect();
-        let cluster = Cluster::parse(&format!("cluster = 9\nprotocol = \"ring\"\n{nodes}"));
+        let cluster = ClusterFile::parse(format!("cluster = 9\nprotocol = \"ring\"\n{nodes}"));
         cluster.expect("a cluster file")
     }
 

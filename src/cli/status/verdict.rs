@@ -17,7 +17,7 @@ use super::report::{Chain, Coordinator, Report, Role};
 use super::ring::{self, NodeOfRing, RingReport};
 use super::words::{nodes, note};
 use crate::cli::common::plural::count;
-use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use chainring::status::nearly_full;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -127,7 +127,7 @@ fn without_keys(verdict: Verdict) -> Verdict {
 
 impl Report {
     /// Returns the cluster's verdict.
-    pub fn verdict(&self, cluster: &Cluster, absent: &Absences) -> Verdict {
+    pub fn verdict(&self, cluster: &ClusterFile, absent: &Absences) -> Verdict {
         let verdict = worst(
             (self.chains.iter())
                 .map(|chain| {
@@ -191,7 +191,7 @@ impl Links {
 
 impl Chain {
     /// Returns the minimum number of disks that an acknowledged write is on.
-    pub fn least_copies(&self, cluster: &Cluster) -> usize {
+    pub fn least_copies(&self, cluster: &ClusterFile) -> usize {
         let kept = self.min_copies.unwrap_or_else(|| cluster.copies(self.chain));
         self.allowed.map_or(kept, |allowed| kept.min(allowed as usize)).max(1)
     }

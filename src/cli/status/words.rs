@@ -218,13 +218,13 @@ impl Display for Role {
 mod tests {
     use super::*;
     use crate::cli::status::absence::Absences;
-    use chainring::config::Cluster;
+    use chainring::internal::ClusterFile;
     use chainring::status::{
         CoordinatorStatus, DifferenceStatus, GatewayStatus, LinkStatus, NodeStatus, ReplicaStatus,
         ViewStatus,
     };
 
-    fn cluster() -> Cluster {
+    fn cluster() -> ClusterFile {
         let node = |id: u32, more: &str| {
             format!(
                 "[[node]]\nid = {id}\nudp = \"127.0.0.1:700{id}\"\nresp = \"127.0.0.1:800{id}\"\n\
@@ -239,7 +239,7 @@ mod tests {
             node(5, "joins = true"),
         ];
         let head = "cluster = 9\nprotocol = \"chain\"\n";
-        Cluster::parse(&format!("{head}{}", nodes.concat())).expect("a cluster file")
+        ClusterFile::parse(format!("{head}{}", nodes.concat())).expect("a cluster file")
     }
 
     fn view(epoch: u64, members: &[u32], learner: Option<u32>) -> ViewStatus {
@@ -394,7 +394,7 @@ chain 1, epoch 7: 2 members
 
     #[test]
     fn a_verdict_says_what_the_next_failure_costs_and_what_to_do() {
-        let three = Cluster::parse(&{
+        let three = ClusterFile::parse({
             let node = |id: u32| {
                 format!(
                     "[[node]]\nid = {id}\nudp = \"127.0.0.1:700{id}\"\nresp = \"127.0.0.1:800{id}\"\n\

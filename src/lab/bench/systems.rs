@@ -424,7 +424,7 @@ fn prepare(
     dir: &Path,
 ) -> Result<Cluster, String> {
     let plan = Plan { protocol, nodes: Some(nodes), resp_port: Some(0), ..Plan::default() };
-    let (mut cluster, mut tuning) = (plan.prepare(dir)?, Tuning::default());
+    let (mut cluster, mut tuning) = (plan.prepare(dir)?.cluster().clone(), Tuning::default());
     change(&mut cluster);
     if wiring.is_ordinary {
         (cluster.mtu, tuning) = (1400, tuning.with_socket_buffer(208 << 10));
@@ -453,5 +453,5 @@ fn prepare_by(
     if !out.status.success() {
         return Err(failed(&format!("{} {}", out.status, String::from_utf8_lossy(&out.stderr))));
     }
-    file::read(&dir.join(CLUSTER_FILE))
+    Ok(file::load(&dir.join(CLUSTER_FILE))?.cluster().clone())
 }

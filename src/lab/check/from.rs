@@ -2,6 +2,7 @@
 
 use super::CheckArgs;
 use crate::cli::common::claims::{Claims, Evidence};
+use crate::cli::common::file;
 use crate::lab::draw;
 use crate::lab::story;
 use chainring::config::Protocol;
@@ -118,7 +119,9 @@ pub fn check(
     watch: impl Fn() -> Progress,
     clear: impl Fn(),
 ) -> Result<ExitCode, String> {
-    let cluster = trace::cluster(&args.files).map_err(|error| error.to_string())?;
+    let first = args.files.first().cloned().unwrap_or_default();
+    let header = chainring_runtime::trace::about(&first).map_err(|error| error.to_string())?;
+    let cluster = file::parse(header, &first)?;
     if cluster.protocol != Protocol::Chain || cluster.chains().count() != 1 {
         return Err("a model can go on from the traces of a single chain only".to_string());
     }

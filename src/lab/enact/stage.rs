@@ -279,5 +279,5 @@ fn cluster(cast: &[String], dir: &Path) -> Result<Cluster, String> {
             node.member = node.member.map(|_| other());
         }
     });
-    draft.settle(dir)
+    Ok(draft.settle(dir)?.cluster().clone())
 }

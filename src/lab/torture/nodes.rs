@@ -9,6 +9,7 @@ use crate::cli::{leave, status};
 use crate::lab::replay;
 use crate::lab::replay::Refinement;
 use chainring::config::{self, Cluster, NodeConfig, Protocol, TimeoutsConfig};
+use chainring::internal::ClusterFile;
 use chainring::internal::DATA_DIFFERS;
 use chainring::internal::end_node;
 use chainring::local::links::Links;
@@ -27,7 +28,7 @@ use std::time::{Duration, Instant};
 
 /// The nodes, and the links between them.
 pub struct Nodes {
-    pub cluster: Cluster,
+    pub cluster: ClusterFile,
     pub links: Links,
     /// How many exits have been judged.
     pub exits: usize,
@@ -135,10 +136,13 @@ impl Nodes {
         setup: Setup,
         mut pause: impl FnMut() -> Duration,
     ) -> Result<Self, String> {
-        let mut cluster = plan.prepare(dir)?;
+        let mut cluster = plan.prepare(dir)?.cluster().clone();
         cluster.timeouts = TIMEOUTS;
         let drawn = getrandom::u32().map_err(|error| format!("got no address: {error}"))?;
         let [_, two, three, four] = drawn.to_be_bytes();
+        let home = Ipv4Addr::new(127, two, three, four.clamp(1, 254));
+        cluster.nodes.iter_mut().for_each(|node| node.resp.set_ip(home.into()));
+        let cluster = file::parse(cluster.to_text(), &dir.join(CLUSTER_FILE))?;
         let how = How { own_files: true, survive_limits: true, ..how };
         let mut nodes = Nodes {
             first: cluster.nodes.len(),
@@ -155,11 +159,10 @@ impl Nodes {
             crashes: Vec::new(),
             exits: 0,
             requested: 0,
-            home: Ipv4Addr::new(127, two, three, four.clamp(1, 254)),
+            home,
             cluster,
         };
-        nodes.cluster.nodes.iter_mut().for_each(|node| node.resp.set_ip(nodes.home.into()));
-        nodes.write_cluster_file(&dir.join(CLUSTER_FILE), &nodes.cluster.to_text())?;
+        nodes.write_cluster_file(&dir.join(CLUSTER_FILE), nodes.cluster.text())?;
         nodes.connect()?;
         nodes.cluster.nodes.iter().try_for_each(|node| nodes.delay_syncs(node.id, 0))?;
         let mut ids = nodes.which_are(State::Up);
@@ -310,7 +313,7 @@ impl Nodes {
     /// Reads the cluster file after the operator has changed it. Starts the new nodes, and returns
     /// them.
     pub fn start_added(&mut self) -> Result<Vec<u32>, String> {
-        self.cluster = file::read(&self.dir.join(CLUSTER_FILE))?;
+        self.cluster = file::load(&self.dir.join(CLUSTER_FILE))?;
         let ids = self.cluster.nodes.iter().map(|node| node.id);
         let added: Vec<_> = ids.filter(|id| !self.states.contains_key(id)).collect();
         self.replaced.extend(self.states.keys().filter(|id| self.cluster.node(**id).is_err()));
@@ -352,7 +355,7 @@ impl Nodes {
 
     /// Starts a replaced node with its old file, and sends clients to it until it exits.
     fn start_replaced(&mut self, node: NodeConfig) -> Result<(), String> {
-        let (id, mut with_node, start) = (node.id, self.cluster.clone(), Instant::now());
+        let (id, mut with_node, start) = (node.id, self.cluster.cluster().clone(), Instant::now());
         with_node.nodes.push(node);
         self.doors.set(&with_node);
         self.processes.spawn(id)?;

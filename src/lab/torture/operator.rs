@@ -93,7 +93,7 @@ impl Operator {
 
     /// Kills a command soon after it has created the new node's directory.
     fn interrupt(&mut self, command: &str) -> io::Result<()> {
-        let cluster = file::read(&self.dir.join(file::CLUSTER_FILE)).map_err(io::Error::other)?;
+        let cluster = file::load(&self.dir.join(file::CLUSTER_FILE)).map_err(io::Error::other)?;
         let before = directories::all(&cluster, &self.dir);
         let mut child = self.spawn(command)?;
         while child.try_wait()?.is_none() && directories::all(&cluster, &self.dir) == before {

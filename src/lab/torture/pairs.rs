@@ -8,7 +8,7 @@ use super::nodes::Nodes;
 use super::operator::free_addresses;
 use crate::cli::coordinators::group::{AGAIN, Group};
 use crate::cli::status;
-use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use clap::ValueEnum;
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -178,13 +178,13 @@ fn prepare(nodes: &mut Nodes, size: usize) -> Result<[u32; 3], String> {
     seated.try_into().map_err(|_| format!("the coordinators are {}, not three", group.names()))
 }
 
-fn all_are_members(cluster: &Cluster) -> Result<(), String> {
+fn all_are_members(cluster: &ClusterFile) -> Result<(), String> {
     let members = Group::look(cluster, 1)?.members;
     let is_whole = cluster.nodes_of(1).all(|node| members.contains(&node.id));
     expect(is_whole, &format!("only the nodes {members:?} are members that want to stay"))
 }
 
-fn until_healthy(cluster: &Cluster) -> Result<(), String> {
+fn until_healthy(cluster: &ClusterFile) -> Result<(), String> {
     until(|| {
         let (is_healthy, said) = status::is_healthy(cluster);
         expect(is_healthy, &said)

@@ -6,14 +6,14 @@ use crate::cli::common::file;
 use crate::cli::common::members::Change;
 use crate::cli::common::moves::is_down_and_empty;
 use crate::cli::common::operations::Untaken;
-use chainring::config::Cluster;
+use chainring::internal::ClusterFile;
 use chainring_commands::move_state::Status;
 use std::path::Path;
 
 /// Forgets the chain's nodes, if they are still those of `before`. Returns how many nodes know.
-pub(super) fn remove(path: &Path, before: &Cluster, chain: u32) -> Result<usize, String> {
+pub(super) fn remove(path: &Path, before: &ClusterFile, chain: u32) -> Result<usize, String> {
     let change = Change::begin(path)?;
-    let cluster = change.cluster();
+    let cluster = &change.file;
     let rest = change.file.without_chain(chain)?;
     if !cluster.nodes_of(chain).any(|node| before.node(node.id).is_ok()) {
         return Err("it has other nodes by now".into());

@@ -1,9 +1,9 @@
 //! Why a TLS handshake with a node failed.
 
 use super::{Cause, Failure, is_closed};
-use crate::cli::common::addresses;
 use crate::cli::common::identity::{self, GIVE_CERTIFICATE};
-use chainring::config::{Cluster, NodeConfig};
+use chainring::config::NodeConfig;
+use chainring::internal::ClusterFile;
 use redis::RedisResult;
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error};
@@ -14,7 +14,11 @@ use std::time::{Duration, UNIX_EPOCH};
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// The failure, if this error of a connection is one of TLS.
-pub(super) fn failure(cluster: &Cluster, node: &NodeConfig, error: &io::Error) -> Option<Failure> {
+pub(super) fn failure(
+    cluster: &ClusterFile,
+    node: &NodeConfig,
+    error: &io::Error,
+) -> Option<Failure> {
     let tls = cluster.tls.as_ref()?;
     let why = match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
         Some(Error::InvalidMessage(_)) => return Some(without_tls(cluster, node)),
@@ -22,7 +26,7 @@ pub(super) fn failure(cluster: &Cluster, node: &NodeConfig, error: &io::Error) -
         Some(Error::AlertReceived(alert)) => of_client(*alert),
         Some(other) => other.to_string(),
         None if !is_closed(error) => return None,
-        None => match ping(node) {
+        None => match ping(cluster, node) {
             Err(error) if error.is_io_error() => return None,
             Err(error) if Failure::of_reply(cluster, node, &error).cause == Cause::Busy => {
                 return Some(Failure::of_reply(cluster, node, &error));
@@ -34,19 +38,19 @@ pub(super) fn failure(cluster: &Cluster, node: &NodeConfig, error: &io::Error) -
             _ => return None,
         },
     };
-    Some(Cause::Tls.because(format!("the TLS handshake at {} fails: {why}", addresses::resp(node))))
+    Some(Cause::Tls.because(format!("the TLS handshake at {} fails: {why}", cluster.resp(node))))
 }
 
 /// Asks without TLS, and so without a password.
-fn ping(node: &NodeConfig) -> RedisResult<()> {
-    let address = addresses::resp(node).resolve()?[0];
+fn ping(cluster: &ClusterFile, node: &NodeConfig) -> RedisResult<()> {
+    let address = cluster.resp(node).resolve()?[0];
     redis::cmd("PING").exec(&mut chainring_client::connect(address, PATIENCE)?)
 }
 
 /// Diagnoses a server that answers a handshake without TLS, as a node at its connection limit also
 /// does.
-fn without_tls(cluster: &Cluster, node: &NodeConfig) -> Failure {
-    let cause = ping(node).err().map(|error| Failure::of_reply(cluster, node, &error));
+fn without_tls(cluster: &ClusterFile, node: &NodeConfig) -> Failure {
+    let cause = ping(cluster, node).err().map(|error| Failure::of_reply(cluster, node, &error));
     match cause {
         Some(Failure { cause: Cause::Tls, .. }) => {
             Cause::Busy.because("it was at its connection limit a moment ago: try again")
@@ -55,7 +59,7 @@ fn without_tls(cluster: &Cluster, node: &NodeConfig) -> Failure {
         _ => Cause::Tls.because(format!(
             "it does not speak TLS at {}, but this cluster file has [tls]: restart the node to \
              apply that table",
-            addresses::resp(node)
+            cluster.resp(node)
         )),
     }
 }

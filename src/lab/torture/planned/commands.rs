@@ -207,7 +207,7 @@ fn follow_up(site: &Site<'_>, command: &mut Command) {
 
 /// Installs the new nodes in a host's file: its own, or those of a new chain. Returns the last.
 pub fn install_added(site: &Site<'_>, from: Host, is_chain: bool) -> Option<u32> {
-    let cluster = file::read(&from.path(CLUSTER_FILE)).ok()?;
+    let cluster = file::load(&from.path(CLUSTER_FILE)).ok()?;
     let mut added = None;
     for node in &cluster.nodes {
         let is_meant = match is_chain {

@@ -174,7 +174,7 @@ fn directory(site: &Site<'_>, host: Host) -> Option<PathBuf> {
 
 /// Copies a cluster file, unless it lacks the node that would have to start from it.
 fn copy_file(site: &Site<'_>, from: Host, to: Host) -> Result<(), String> {
-    let cluster = crate::cli::common::file::read(&from.path(CLUSTER_FILE));
+    let cluster = crate::cli::common::file::load(&from.path(CLUSTER_FILE));
     let cluster = cluster.map_err(|_| "there is no such file")?;
     if site.with(to, |it| it.node.as_ref().is_some_and(|node| cluster.node(node.id).is_err())) {
         return Err("that file lacks the host's node".into());

@@ -4,11 +4,12 @@ use super::hosts::Host;
 use super::plan::{Plan, Setting};
 use crate::cli::common::file::{self, CLUSTER_FILE};
 use chainring::config;
+use chainring::internal::ClusterFile;
 use std::fs;
 use std::path::Path;
 
 /// Writes the cluster file and the key on `main`.
-pub fn write_first_file(plan: &Plan, program: &Path) -> Result<config::Cluster, String> {
+pub fn write_first_file(plan: &Plan, program: &Path) -> Result<ClusterFile, String> {
     let hosts =
         Vec::from_iter(plan.hosts.iter().map(|host| format!("--host={host}={}", host.ip())));
     let mut words = vec!["plan", plan.protocol.name(), "--without-passwords"];
@@ -16,7 +17,7 @@ pub fn write_first_file(plan: &Plan, program: &Path) -> Result<config::Cluster, 
     write(Host::MAIN, CLUSTER_FILE, &Host::MAIN.run(program, &words)?)?;
     plan.settings.iter().try_for_each(|setting| edit(Host::MAIN, setting))?;
     Host::MAIN.run(program, &["keygen"])?;
-    file::read(&Host::MAIN.path(CLUSTER_FILE))
+    file::load(&Host::MAIN.path(CLUSTER_FILE))
 }
 
 /// Copies a file to another host, and keeps its permissions.
