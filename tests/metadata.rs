@@ -178,6 +178,47 @@ fn an_unfinished_restore_is_not_replaced_while_a_node_is_paused() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_restore_that_loses_its_node_goes_on_only_if_that_cannot_write_later() {
+    const KEYS: u32 = 20_000;
+    let old = Cluster::start(1);
+    let mut pushes = redis::pipe();
+    (0..KEYS).for_each(|key| _ = pushes.rpush(key, "saved").ignore());
+    pushes.exec(&mut old.connect(0)).unwrap();
+    let backup = old.dir.path().join("backup").display().to_string();
+    old.operate(&format!("backup {backup}")).unwrap();
+
+    for is_paused in [false, true] {
+        let mut new = Cluster::start(3);
+        new.until_newest_level();
+        let words = ["restore", &backup, "--into", &new.file().display().to_string()];
+        let mut restore = start(chainring().args(words), &new.dir.path().join("said"));
+        let mut connection = new.connect(2);
+        while answer::<u32>(|| redis::cmd("DBSIZE").query(&mut connection)) < 100 {
+            assert!(restore.0.try_wait().unwrap().is_none(), "it has ended before the fault");
+        }
+        if is_paused {
+            new.process(0).signal(Signal::STOP)
+        } else {
+            new.kill(0)
+        }
+        let has_succeeded = restore.0.wait().unwrap().success();
+        let said = fs::read_to_string(new.dir.path().join("said")).unwrap();
+        assert_eq!(has_succeeded, !is_paused, "{said}");
+        if is_paused {
+            assert!(said.contains("node 1 does not answer, and may still have writes"), "{said}");
+            new.process(0).signal(Signal::CONT);
+            assert!(run(&words).status.success());
+        }
+        let mut lengths = redis::pipe();
+        (0..KEYS).for_each(|key| _ = lengths.llen(key));
+        let lengths: Vec<u32> = answer(|| lengths.query(&mut connection));
+        assert_eq!(lengths.iter().filter(|length| **length != 1).count(), 0);
+        assert_eq!(ask(&new, 2, "DBSIZE"), KEYS.to_string(), "it has left no mark");
+    }
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_survivor_of_a_recovery_founds_the_metadata_again() {
     let mut cluster = Cluster::start(3);
     let first = last_restore(&cluster, 2);

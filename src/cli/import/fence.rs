@@ -1,7 +1,10 @@
-//! Shuts out a restore that was paused, and then replaced by another one.
+//! Shuts out the late writes of a restore that was paused, or whose node was.
 //!
 //! The cluster's metadata names the one restore that may write, and nodes close the connections of
 //! any other. So a restore that replaces an unfinished one first waits for every running node.
+//!
+//! A node may still have the commands of a connection that has failed. So a restore that loses a
+//! connection replaces itself in the same way before it goes on, and otherwise stays unfinished.
 
 use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::failure::{Cause, Failure};
@@ -9,7 +12,9 @@ use crate::cli::common::{pages, way};
 use chainring::config::NodeConfig;
 use chainring::internal::ClusterFile;
 use chainring_client::Connection;
-use std::thread::{self, sleep};
+use redis::RedisResult;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// How long nodes get to found the metadata, and to learn of a version.
@@ -24,12 +29,34 @@ pub struct Predecessor {
     deadline: Duration,
 }
 
-/// The id of this restore in the metadata, unless the cluster or the user cannot have one.
-#[derive(Clone, Copy, Default)]
-pub struct Fence(Option<u64>);
+/// This restore's entry in the metadata, unless the cluster or the user cannot have one.
+#[derive(Clone, Default)]
+pub struct Fence(Option<Arc<Mutex<Entry>>>);
+
+#[derive(Clone, Copy)]
+struct Entry {
+    id: u64,
+    /// What a restore that replaces this one has to know of it.
+    known: Predecessor,
+    /// Whether a connection with this id has failed.
+    has_lost_connection: bool,
+}
+
+/// Locks an entry. Each change is one assignment, so a poisoned lock is sound.
+fn lock(entry: &Mutex<Entry>) -> MutexGuard<'_, Entry> {
+    entry.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 fn has_code(refusal: &Refusal, wanted: &str) -> bool {
     matches!(refusal, Refusal::Error(code, _) if code == wanted)
+}
+
+fn new_id() -> u64 {
+    fastrand::u64(..1 << 63)
+}
+
+fn lacks_voters(refusal: &Refusal) -> bool {
+    has_code(refusal, "UNKNOWN")
 }
 
 fn note_unfenced(why: &str) {
@@ -69,46 +96,53 @@ impl Predecessor {
     /// # Errors
     /// When another restore has begun in the meantime, or a node may still have such writes.
     pub fn replace(self, cluster: &ClusterFile) -> Result<Fence, String> {
-        let id = fastrand::u64(..1 << 63);
-        let Some(begun) = self.begin(cluster, id)? else { return Ok(Fence(None)) };
-        if !self.is_running {
-            return Ok(Fence(Some(id)));
+        let entry = match self.begin(cluster, new_id()) {
+            Ok(entry) => entry,
+            Err(refusal) if lacks_voters(&refusal) => {
+                note_unfenced(&refusal.why());
+                return Ok(Fence(None));
+            }
+            Err(refusal) => return Err(refusal.why()),
+        };
+        if self.is_running {
+            entry.await_nodes(cluster)?;
         }
-        let unsure = thread::scope(|scope| {
-            let ask =
-                |node| scope.spawn(move || (!has_shut_out(cluster, node, begun)).then_some(node));
-            let asked = Vec::from_iter(cluster.nodes.iter().map(ask));
-            asked.into_iter().find_map(|it| it.join().expect("asking a node does not panic"))
-        });
-        if let Some(NodeConfig { id, .. }) = unsure {
+        Ok(Fence(Some(Arc::new(Mutex::new(entry)))))
+    }
+
+    /// Lets the voters replace this restore with a new one. That may be repeated with the same id.
+    fn begin(self, cluster: &ClusterFile, id: u64) -> Result<Entry, Refusal> {
+        let begin = command("BEGINRESTORE").arg(id).arg(self.begun).take();
+        let mut refusals = Vec::new();
+        for node in &cluster.nodes {
+            match chains::ask(cluster, node, &begin) {
+                Ok(begun) => {
+                    let known = Predecessor { begun, is_running: true, ..self };
+                    return Ok(Entry { id, known, has_lost_connection: false });
+                }
+                Err(refusal) if has_code(&refusal, "BUSY") => return Err(refusal),
+                Err(refusal) => refusals.push(refusal),
+            }
+        }
+        Err(refusals.into_iter().max_by_key(lacks_voters).expect("a cluster has a node"))
+    }
+}
+
+impl Entry {
+    /// Waits until no node takes writes of an earlier restore.
+    fn await_nodes(self, cluster: &ClusterFile) -> Result<(), String> {
+        let Predecessor { begun, deadline, .. } = self.known;
+        let has_shut_out = way::for_each(cluster, |_, node| has_shut_out(cluster, node, begun));
+        let unsure = cluster.nodes.iter().zip(has_shut_out).find(|(_, has)| !has);
+        if let Some((NodeConfig { id, .. }, _)) = unsure {
             return Err(format!(
                 "node {id} does not answer, and may still have writes of an unfinished restore: \
                  let it run, stop its process, or replace it, and then restore again"
             ));
         }
         // The writes that have left their nodes end by their deadline.
-        sleep(self.deadline);
-        Ok(Fence(Some(id)))
-    }
-
-    /// Returns the version in which this restore begins, or `None` if the voters do not answer.
-    fn begin(self, cluster: &ClusterFile, id: u64) -> Result<Option<u64>, String> {
-        let begin = command("BEGINRESTORE").arg(id).arg(self.begun).take();
-        let mut refusals = Vec::new();
-        for node in &cluster.nodes {
-            match chains::ask(cluster, node, &begin) {
-                Ok(begun) => return Ok(Some(begun)),
-                Err(refusal) if has_code(&refusal, "BUSY") => return Err(refusal.why()),
-                Err(refusal) => refusals.push(refusal),
-            }
-        }
-        let lacks_voters = |refusal: &Refusal| has_code(refusal, "UNKNOWN");
-        let refusal = refusals.into_iter().max_by_key(lacks_voters).ok_or("there is no node")?;
-        if !lacks_voters(&refusal) {
-            return Err(refusal.why());
-        }
-        note_unfenced(&refusal.why());
-        Ok(None)
+        sleep(deadline);
+        Ok(())
     }
 }
 
@@ -130,14 +164,20 @@ fn has_shut_out(cluster: &ClusterFile, node: &NodeConfig, begun: u64) -> bool {
 }
 
 impl Fence {
+    fn entry(&self) -> Option<Entry> {
+        self.0.as_deref().map(|entry| *lock(entry))
+    }
+
     /// Connects to any node, for only as long as this restore is the running one.
-    pub fn connect(self, cluster: &ClusterFile) -> Result<Connection, String> {
+    pub fn connect(&self, cluster: &ClusterFile) -> Result<Fenced, String> {
         let began = Instant::now();
         loop {
-            let mut connection = way::connect_to_any(cluster, pages::PATIENCE)?;
-            let Some(id) = self.0 else { return Ok(connection) };
-            match command("USERESTORE").arg(id).exec(&mut connection) {
-                Ok(()) => return Ok(connection),
+            let connection = way::connect_to_any(cluster, pages::PATIENCE)?;
+            let id = self.entry().map(|entry| entry.id);
+            let mut fenced = Fenced { connection, fence: self.clone(), id };
+            let Some(id) = id else { return Ok(fenced) };
+            match command("USERESTORE").arg(id).exec(&mut fenced.connection) {
+                Ok(()) => return Ok(fenced),
                 // The node may have died, or may not have the newest version yet.
                 Err(_) if began.elapsed() < PATIENCE => sleep(AGAIN),
                 Err(error) => return Err(error.detail().map_or(error.to_string(), Into::into)),
@@ -145,12 +185,73 @@ impl Fence {
         }
     }
 
-    /// Ends this restore. Returns `false` if another one has replaced it.
+    /// Makes sure that no command of a failed connection takes effect from now on.
+    ///
+    /// # Errors
+    /// When another restore has begun in the meantime, or a node may still have such commands.
+    pub fn settle(&self, cluster: &ClusterFile) -> Result<(), String> {
+        let Some(shared) = &self.0 else { return Ok(()) };
+        let old = *lock(shared);
+        if !old.has_lost_connection {
+            return Ok(());
+        }
+        let began = Instant::now();
+        let id = new_id();
+        let new = loop {
+            match old.known.begin(cluster, id) {
+                Ok(new) => break new,
+                // The lost node may have been the voters' proposer.
+                Err(it) if !has_code(&it, "BUSY") && began.elapsed() < PATIENCE => sleep(AGAIN),
+                Err(refusal) => return Err(refusal.why()),
+            }
+        };
+        *lock(shared) = new;
+        new.await_nodes(cluster).inspect_err(|_| lock(shared).has_lost_connection = true)
+    }
+
+    /// Ends this restore, unless a node may still have its commands. Returns `false` if another
+    /// restore has replaced it.
     pub fn end(self, cluster: &ClusterFile) -> bool {
-        let Some(id) = self.0 else { return true };
+        let Some(Entry { id, known, has_lost_connection }) = self.entry() else { return true };
+        if has_lost_connection {
+            let mut lasts = cluster.nodes.iter().map(|node| Predecessor::at(cluster, node));
+            return lasts.find_map(Result::ok).is_none_or(|last| last.begun <= known.begun);
+        }
         let end = command("ENDRESTORE").arg(id).take();
         let mut replies = cluster.nodes.iter().map(|node| chains::ask(cluster, node, &end));
         // If no node answers, the next restore only takes longer to begin.
         replies.find_map(Result::ok).unwrap_or(true)
+    }
+}
+
+/// A connection that lasts only as long as its restore's id.
+pub struct Fenced {
+    connection: Connection,
+    fence: Fence,
+    id: Option<u64>,
+}
+
+impl From<Connection> for Fenced {
+    /// Takes a connection that belongs to no restore.
+    fn from(connection: Connection) -> Self {
+        Fenced { connection, fence: Fence::default(), id: None }
+    }
+}
+
+impl Fenced {
+    /// Exchanges commands and replies. After a failure of the connection, the fence has to
+    /// [settle](Fence::settle).
+    pub fn exchange<T>(
+        &mut self,
+        exchange: impl FnOnce(&mut Connection) -> RedisResult<T>,
+    ) -> RedisResult<T> {
+        let replies = exchange(&mut self.connection);
+        if replies.as_ref().is_err_and(|error| error.code().is_none())
+            && let Some(mut entry) = self.fence.0.as_deref().map(lock)
+            && Some(entry.id) == self.id
+        {
+            entry.has_lost_connection = true;
+        }
+        replies
     }
 }

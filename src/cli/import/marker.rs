@@ -7,12 +7,11 @@
 //! user without these keys must run one restore at a time, and send `FLUSHALL` before a second
 //! attempt.
 
-use super::fence::Fence;
+use super::fence::{Fence, Fenced};
 use crate::cli::common::archive::Manifest;
 use crate::cli::common::pages;
 use crate::cli::common::way::explain_read as explain;
 use chainring::internal::ClusterFile;
-use chainring_client::Connection;
 use chainring_runtime::clock::{BootClock, Clock};
 use redis::Value;
 use std::sync::Arc;
@@ -117,8 +116,9 @@ impl Marker {
 }
 
 /// Returns `None` if the user may not use the key.
-fn ask(connection: &mut Connection, words: &[&str]) -> Result<Option<Value>, String> {
-    let replies = pages::all(connection, [redis::cmd(words[0]).arg(&words[1..]).take()]);
+fn ask(connection: &mut Fenced, words: &[&str]) -> Result<Option<Value>, String> {
+    let command = redis::cmd(words[0]).arg(&words[1..]).take();
+    let replies = connection.exchange(|connection| pages::all(connection, [command]));
     match replies.and_then(|mut replies| replies.remove(0).extract_error()) {
         Ok(reply) => Ok(Some(reply)),
         Err(error) if error.code() == Some("NOPERM") => Ok(None),
@@ -136,6 +136,8 @@ impl Marked {
         let Marked(marker, stop, thread) = self;
         drop(stop);
         _ = thread.join(); // its panic would show as a lost lease
+        // A late renewal would bring the mark back.
+        let written = written.and_then(|()| marker.fence.settle(&marker.cluster));
         let has_lease = marker.renew();
         let keys = written.is_ok().then_some(&marker.incomplete).into_iter();
         let mut keys = keys.chain([&marker.running]);

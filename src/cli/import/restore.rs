@@ -185,7 +185,7 @@ impl Source {
         check_target(cluster, &marker)?;
         let fence = predecessor.map_or(Ok(Fence::default()), |it| it.replace(cluster));
         let fence = fence.map_err(nothing)?;
-        let filled = self.fill_behind(fence, cluster, marker, stays);
+        let filled = self.fill_behind(&fence, cluster, marker, stays);
         match fence.end(cluster) {
             false if filled.is_err() => Err("another restore has replaced this one".to_string()),
             _ => filled,
@@ -194,7 +194,7 @@ impl Source {
 
     fn fill_behind(
         &mut self,
-        fence: Fence,
+        fence: &Fence,
         cluster: &ClusterFile,
         marker: Marker,
         stays: bool,
@@ -206,7 +206,7 @@ impl Source {
         if let Some(map) = self.archive.manifest.map() {
             placement::repeat(cluster, &map).map_err(nothing)?;
         }
-        let marked = marker.set(fence)?;
+        let marked = marker.set(fence.clone())?;
         let written = self.write_all(cluster, fence, marked.lease());
         let written = marked.end(written);
         let rest = if stays {
@@ -220,10 +220,10 @@ impl Source {
     fn write_all(
         &mut self,
         cluster: &ClusterFile,
-        fence: Fence,
+        fence: &Fence,
         lease: Lease,
     ) -> Result<(), String> {
-        let mut writes = Writes::behind(cluster, fence, lease)?;
+        let mut writes = Writes::behind(cluster, fence.clone(), lease)?;
         let claims = write(&mut self.backup, &self.contents, &mut writes)?;
         match (writes.refused(), writes.refused_libraries) {
             (0, 0) if !claims.hold() => Err("the cluster has not confirmed all keys".to_string()),
@@ -234,7 +234,7 @@ impl Source {
     }
 
     /// Restores `notify-keyspace-events`, which a ring lacks.
-    fn set_notifications(&self, cluster: &ClusterFile, fence: Fence) -> Result<(), String> {
+    fn set_notifications(&self, cluster: &ClusterFile, fence: &Fence) -> Result<(), String> {
         let flags = &self.archive.manifest.notifications;
         if flags.is_empty() {
             return Ok(());
@@ -244,7 +244,7 @@ impl Source {
             return Ok(());
         }
         let set = redis::cmd("CONFIG").arg("SET").arg("notify-keyspace-events").arg(flags).take();
-        let replies = pages::all(&mut fence.connect(cluster)?, [set]);
+        let replies = fence.connect(cluster)?.exchange(|it| pages::all(it, [set]));
         let done = replies.and_then(|replies| redis::Value::Array(replies).extract_error());
         done.map(drop).map_err(|error| format!("cannot set notify-keyspace-events: {error}"))
     }

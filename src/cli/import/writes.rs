@@ -4,13 +4,12 @@
 //! be. So a collection of which any command fails is deleted, and is sent again from its beginning
 //! in a further pass over the file.
 
-use super::fence::Fence;
+use super::fence::{Fence, Fenced};
 use super::marker::Lease;
 use crate::cli::common::keys::{Command, Word};
 use crate::cli::common::pages::{PATIENCE, PAUSE, is_node_failure};
 use crate::cli::common::way;
 use chainring::internal::ClusterFile;
-use chainring_client::Connection;
 use chainring_tools::sorter;
 use redis::{ConnectionLike, RedisError, Value};
 use std::collections::BTreeSet;
@@ -29,7 +28,7 @@ pub type Name = (u32, Word);
 /// An import under way.
 pub struct Writes {
     cluster: ClusterFile,
-    connection: Connection,
+    connection: Fenced,
     /// The restore that each connection is bound to.
     fence: Fence,
     /// The lease of that restore.
@@ -55,12 +54,12 @@ pub struct Writes {
 }
 
 impl Writes {
-    pub fn new(cluster: ClusterFile, connection: Connection) -> Self {
+    pub fn new(cluster: ClusterFile, connection: impl Into<Fenced>) -> Self {
         let (waiting, again, refused) = Default::default();
         let (selected, dropped) = (None, None);
         Writes {
             cluster,
-            connection,
+            connection: connection.into(),
             fence: Fence::default(),
             lease: None,
             selected,
@@ -126,6 +125,7 @@ impl Writes {
                 Ok(answers) => answers.into_iter().map(Some).collect(),
                 // The node has died or is cut off: another one takes over.
                 Err(error) => {
+                    self.fence.settle(&self.cluster)?;
                     let another = (start.elapsed() < 2 * PATIENCE)
                         .then(|| self.fence.connect(&self.cluster).ok());
                     self.connection = another.flatten().ok_or_else(|| stopped(&error))?;
@@ -157,11 +157,11 @@ impl Writes {
     fn exchange(&mut self, commands: &[Command]) -> Result<Vec<Value>, RedisError> {
         let db = commands.first().map_or(0, |first| first.db);
         if self.selected != Some(db) {
-            redis::cmd("SELECT").arg(db).exec(&mut self.connection)?;
+            self.connection.exchange(|it| redis::cmd("SELECT").arg(db).exec(it))?;
             self.selected = Some(db);
         }
         let packed = commands.iter().map(Command::packed).collect::<Vec<_>>().concat();
-        self.connection.req_packed_commands(&packed, 0, commands.len())
+        self.connection.exchange(|it| it.req_packed_commands(&packed, 0, commands.len()))
     }
 
     /// Deals with the first command of a key that got an error, or no answer.
