@@ -75,12 +75,14 @@ fn a_cluster_without_hash_tags_never_gets_them() {
     cluster.kill(0);
     cluster.give_file(0, |text| format!("{LINE}{text}"));
     assert!(cluster.refused(0).contains("were created with hash-tags = false"));
+    cluster.give_file(0, |text| text);
+    cluster.restart(0);
 
     // A node that was created with the other rule is not heard.
     let text = fs::read_to_string(cluster.file()).unwrap();
     fs::write(cluster.file(), format!("{LINE}{text}")).unwrap();
     let join = run(&["join", "--chain", "2", "--config", cluster.file().to_str().unwrap()]);
-    assert!(join.status.success());
+    assert!(join.status.success(), "{}", String::from_utf8_lossy(&join.stderr));
     cluster.add();
     cluster.restart(2);
     eventually("status says why", || {
