@@ -359,7 +359,7 @@ impl Nemesis {
     }
 
     fn join(&mut self, nodes: &mut Nodes) {
-        match nodes.join() {
+        match nodes.join(|nodes| self.undo_all(nodes)) {
             Ok(None) => {}
             Ok(Some(id)) => {
                 let what = format!("{id} is new, and joins");

@@ -291,17 +291,21 @@ impl Nodes {
         write(&node.directory(&self.dir).join("sync-delay"), &millis.to_string())
     }
 
-    /// Adds a node and returns its number, unless [`NEWCOMERS`] have joined already.
-    pub fn join(&mut self) -> Result<Option<u32>, String> {
+    /// Adds a node and returns its number, unless [`NEWCOMERS`] have joined already. That
+    /// needs most coordinators, so after a refusal `repair` has to end the faults.
+    pub fn join(&mut self, repair: impl FnOnce(&mut Self)) -> Result<Option<u32>, String> {
         if self.cluster.nodes.len() >= self.first + NEWCOMERS {
             return Ok(None);
         }
-        self.add_node("join").map(Some)
+        self.add_node("join", repair).map(Some)
     }
 
     /// Lets the operator add a node by this command, and starts that node.
-    fn add_node(&mut self, command: &str) -> Result<u32, String> {
-        self.operator.add_node(command, self.home)?;
+    fn add_node(&mut self, command: &str, repair: impl FnOnce(&mut Self)) -> Result<u32, String> {
+        if let Some(refused) = self.operator.add_node(command, self.home)? {
+            repair(self);
+            self.operator.insist(&refused)?;
+        }
         match self.start_added()?[..] {
             [id] => Ok(id),
             ref added => {
@@ -346,7 +350,7 @@ impl Nodes {
             let removed = std::fs::remove_dir_all(lost.directory(&self.dir));
             removed.map_err(|error| format!("cannot remove the data of node {id}: {error}"))?;
         }
-        let new = self.add_node(&format!("replace {id}"))?;
+        let new = self.add_node(&format!("replace {id}"), |_| ())?;
         if returns {
             self.start_replaced(lost)?;
         }

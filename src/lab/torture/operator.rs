@@ -58,13 +58,14 @@ impl Operator {
         }
     }
 
-    /// Runs `join` or `replace`, kills it at a random moment, and repeats it until it succeeds.
-    pub fn add_node(&mut self, command: &str, host: Ipv4Addr) -> Result<(), String> {
+    /// Runs `join` or `replace`, kills it at a random moment, and repeats it once. Returns the
+    /// whole command if the cluster has refused it.
+    pub fn add_node(&mut self, command: &str, host: Ipv4Addr) -> Result<Option<String>, String> {
         let failed = |error| format!("cannot run `{command}`: {error}");
         let (udp, resp) = free_addresses(host)?;
         let command = format!("{command} --udp {udp} --resp {resp}");
         self.interrupt(&command).map_err(failed)?;
-        self.insist(&command)
+        Ok((self.run(&command).map_err(failed)? != Some(0)).then_some(command))
     }
 
     /// Runs two commands at once. Returns whether each succeeded, and what both printed.

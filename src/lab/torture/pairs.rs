@@ -129,7 +129,7 @@ impl Pair {
         }
         // A forgotten node may leave a place to fill.
         while nodes.cluster.nodes.len() < 3 {
-            nodes.join()?;
+            nodes.join(|_| ())?;
         }
         until(|| all_are_members(&nodes.cluster))?;
         nodes.operator.insist("coordinators --count 3")?;
@@ -169,7 +169,7 @@ fn prepare(nodes: &mut Nodes, size: usize) -> Result<[u32; 3], String> {
         nodes.start_added()?;
     }
     while nodes.cluster.nodes.len() < size {
-        nodes.join()?;
+        nodes.join(|_| ())?;
     }
     until(|| all_are_members(&nodes.cluster))?;
     until_healthy(&nodes.cluster)?;
