@@ -212,3 +212,14 @@ fn a_paused_leave_does_not_say_that_a_node_which_is_back_may_be_stopped() {
     let said = fs::read_to_string(cluster.dir.path().join("log-command")).unwrap();
     assert!(said.contains("another command has brought it back"), "{said}");
 }
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_leave_fails_if_the_ring_needs_the_node_for_one_that_has_just_crashed() {
+    let mut cluster = Cluster::of(Protocol::Ring, 4);
+    submit(&cluster, 3, 1, &format!(r#"{{"Stay":{}}}"#, actor(&cluster, 3)));
+    until_idle(&cluster);
+    cluster.kill(2);
+    let said = cluster.operate("leave 4").unwrap_err();
+    assert!(said.contains("node 4 stays"), "{said}");
+}

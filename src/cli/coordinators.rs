@@ -18,8 +18,7 @@ use change::{Change, Progress, await_coordinators, name_of};
 use clap::Args;
 use group::{AGAIN, Group};
 use stateright::actor::Id;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 

@@ -2,14 +2,15 @@
 //!
 //! If no member is free to take a coordinator's role, the coordinators become fewer. Several
 //! commands may run at once: a node whose `leave` is refused stays a member. On a ring without
-//! `--wait`, the command returns once the node is on its way out.
+//! `--wait`, the command returns once the node is on its way out. If another member fails after
+//! that, the ring may still keep the node.
 
 mod look;
 
 use crate::cli::common::operations::{UNKNOWN_REPLY, Untaken};
 use crate::cli::common::{Where, arguments};
 use crate::cli::coordinators::change::{self, Change, Progress, await_coordinators};
-use crate::cli::coordinators::group::{AGAIN, needs_coordinators};
+use crate::cli::coordinators::group::{AGAIN, command_for_count, needs_coordinators};
 use crate::cli::{me, status};
 use chainring::config::{NodeConfig, Protocol};
 use chainring::internal::ClusterFile;
@@ -93,7 +94,7 @@ fn follow(
             Progress::Ended(outcome) => return Ok(Some(outcome)),
         };
         let goes_on = matches!(change, Change::Submitted(_)) || !now.group.is_coordinator(id);
-        if may_return && is_told && goes_on && start.elapsed() >= BRIEFLY {
+        if may_return && is_told && goes_on && !now.may_be_needed && start.elapsed() >= BRIEFLY {
             return Ok(None);
         }
         // A ring may move data for long before this program can hand the role on.
@@ -166,7 +167,7 @@ fn report(node: &NodeConfig, before: &Look<'_>) -> Result<(), String> {
         say!("node {id} has handed its role on; the coordinators are {}.", group.names());
         let count = odd(before.group.coordinators.len());
         if group.coordinators.len() < count {
-            say!("When more nodes have joined, run `{me} coordinators --count {count}`.");
+            say!("When more nodes have joined, run `{}`.", command_for_count(node.chain, count));
         }
     }
     let name = cluster.name_of(node.chain);

@@ -12,7 +12,7 @@
 use crate::cli::common::Where;
 use crate::cli::common::chains::{self, OLD_PLACEMENT, Refusal, command};
 use crate::cli::common::members::UNTIL_SILENT;
-use crate::cli::coordinators::group::{AGAIN, Group, is_running};
+use crate::cli::coordinators::group::{AGAIN, Group, command_for_count, is_running};
 use crate::cli::me;
 use crate::cli::status::{self, Report, RingReport};
 use chainring::config::{NodeConfig, Protocol};
@@ -101,7 +101,8 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
             true => {
                 (odd(cluster.nodes_of(chain).count().min(3)).max(group.coordinators.len()), group)
             }
-            false => (group.coordinators.len(), impose(group)?),
+            // An interrupted change can have left an even number.
+            false => (group.coordinators.len() | 1, impose(group)?),
         };
         say!("the coordinators of {} are {}.", cluster.name_of(chain), group.names());
         remove_members(&cluster, chain, &lost)?;
@@ -112,10 +113,10 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
             say!("warning: {advice}.");
         }
         say!(
-            "{} {}. Run `{me} replace` for each lost node, and then `{me} coordinators --count \
-             {before}`.",
+            "{} {}. Run `{me} replace` for each lost node, and then `{}`.",
             cluster.name_of(chain),
             if waits { "waits for the other chains" } else { "serves again" },
+            command_for_count(chain, before),
             me = me()
         );
     }
@@ -166,27 +167,26 @@ fn accept_loss(cluster: &ClusterFile, is_sure: bool) -> Result<ExitCode, String>
         confirm(|| look() == awaited && lacks_first() == is_first_lost)?;
     }
     let answering = status::answering(cluster);
-    for node in &cluster.nodes {
-        let runs = answering.contains(&node.replica());
-        tell(cluster, node, runs, "ACCEPTLOSS")?;
+    for node in cluster.nodes.iter().filter(|node| answering.contains(&node.replica())) {
+        tell(cluster, node, "ACCEPTLOSS")?;
         if is_first_lost {
-            tell(cluster, node, runs, "GIVEUPVOTERS")?;
+            tell(cluster, node, "GIVEUPVOTERS")?;
         }
     }
     say!("The running nodes use all chains that answer. Repeat this for nodes that start later.");
     Ok(ExitCode::SUCCESS)
 }
 
-/// Sends a subcommand to a node, which has to take it if it `runs`. It may need a moment to miss
-/// the nodes that this program misses.
-fn tell(cluster: &ClusterFile, node: &NodeConfig, runs: bool, name: &str) -> Result<(), String> {
+/// Sends a subcommand to a running node. That may need a moment to miss the nodes that this
+/// program misses.
+fn tell(cluster: &ClusterFile, node: &NodeConfig, name: &str) -> Result<(), String> {
     let start = Instant::now();
     loop {
         match chains::ask::<()>(cluster, node, &command(name)) {
-            Err(Refusal::Silent(why)) if runs => {
+            Err(Refusal::Silent(why)) => {
                 return Err(format!("{why}. It runs, and still waits: run this again"));
             }
-            Ok(()) | Err(Refusal::Silent(_) | Refusal::Old) => return Ok(()),
+            Ok(()) | Err(Refusal::Old) => return Ok(()),
             Err(Refusal::Error(code, _))
                 if code == "TRYAGAIN" && start.elapsed() < UNTIL_SILENT =>
             {

@@ -10,7 +10,7 @@ use crate::config::{Cluster, NodeConfig};
 use chainring_commands::Level;
 use chainring_model::coordinator::{MsgOf, View as _};
 use chainring_model::internal::metadata::{
-    Group, Metadata, MetadataActor, Observed, Timer, Voters,
+    Group, Metadata, MetadataActor, Observed, Order, Timer, Voters,
 };
 use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
@@ -105,7 +105,10 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
         if timer == Timer::Round {
             actor = host.actor();
             if !shared.are_voters_given_up() {
-                let orders = shared.current().next_steps(id, actor.observed()).orders;
+                let mut orders = shared.current().next_steps(id, actor.observed()).orders;
+                // Before this node's last restart, an operator may have given the voters up and
+                // brought it back.
+                orders.retain(|order| *order != Order::Belong(false) || shared.reaches_voters());
                 orders.into_iter().for_each(|order| node.carry_out(order));
             }
         }
@@ -151,13 +154,15 @@ impl<'a, P: Operate> Host<'a, P> {
         self.silences.hear(own.coordinator_actor());
         let silent = self.silences.silent(&listed, self.node.answering());
         let of_chain = self.node.with_roster(|cluster| cluster.coordinator_actors(own.chain));
-        let unsteady = self.silences.unsteady(&of_chain, &silent);
+        let group = self.node.group(silent.clone());
+        let missed = group.as_ref().map_or(&silent, |group| &group.silent);
+        let unsteady = self.silences.unsteady(&of_chain, missed, Instant::now());
         let observed = Observed {
             nodes,
             removed,
             cluster_mode: members.file_has_cluster_mode(),
             coordinators: self.coordinators().unwrap_or_default(),
-            group: self.node.group(silent.clone()).map(|group| Group { unsteady, ..group }),
+            group: group.map(|group| Group { unsteady, ..group }),
             silent,
             commands: members.metadata.requests(),
         };

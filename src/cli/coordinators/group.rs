@@ -234,6 +234,12 @@ pub fn is_running(cluster: &ClusterFile, node: &NodeConfig) -> Result<bool, Stri
     Ok(cause.is_none_or(|cause| cause == Cause::Silent || cause.is_refusal()))
 }
 
+/// Returns the command that gives a chain or the ring so many coordinators.
+pub fn command_for_count(chain: u32, count: usize) -> String {
+    let chain = if chain == 1 { String::new() } else { format!(" --chain {chain}") };
+    format!("{} coordinators --count {count}{chain}", me())
+}
+
 /// Returns the coordinator of a replica's node. A node that is not listed keeps the replica's id.
 fn node_of(cluster: &ClusterFile, replica: u32) -> Id {
     let node = cluster.nodes.iter().find(|node| node.replica == replica);

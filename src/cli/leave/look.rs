@@ -14,7 +14,9 @@ pub struct Look<'a> {
     pub is_in_view: bool,
     /// Whether enough members seem to remain without the node. The cluster decides that.
     pub is_spare: bool,
-    /// What to say if they do not.
+    /// Whether too few would remain if the members that do not answer have failed.
+    pub may_be_needed: bool,
+    /// What to say if too few remain.
     pub refusal: String,
     /// What a ring's node waits for.
     pub waits: Option<String>,
@@ -42,7 +44,9 @@ impl<'a> Look<'a> {
         };
         let own = node.coordinator_actor();
         let seen = &group.seen;
+        let running = seen.members.difference(&seen.silent).filter(|member| **member != own);
         Ok(Look {
+            may_be_needed: running.count() < seen.least,
             is_in_view: seen.in_view.contains(&own),
             is_spare: !seen.members.contains(&own) || seen.members.len() > seen.least,
             refusal: format!("{why} node {id} stays. Add another node first (`{} join`)", me()),

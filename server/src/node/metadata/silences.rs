@@ -12,13 +12,24 @@ const SILENCE: Duration = Duration::from_millis(2500);
 /// power together do not start at the same moment.
 const UNSTEADY: Duration = Duration::from_secs(10);
 
+/// The longest that a node is unsteady if it keeps starting and stopping.
+const FLAPPING: Duration = Duration::from_secs(20);
+
+/// The last change between silence and answers of a node.
+struct Change {
+    is_silent: bool,
+    at: Instant,
+    /// The first of the changes that have followed each other within [`UNSTEADY`].
+    first: Instant,
+}
+
 /// What a node has heard of the others, by the ids of their coordinators.
 #[derive(Default)]
 pub(super) struct Silences {
     /// When each listed node was last heard, or else first listed.
     heard: BTreeMap<Id, Instant>,
-    /// Whether each node of this node's chain or ring is silent, and since when that is so.
-    since: BTreeMap<Id, (bool, Instant)>,
+    /// The last change of each node of this node's chain or ring.
+    changes: BTreeMap<Id, Change>,
 }
 
 impl Silences {
@@ -38,12 +49,44 @@ impl Silences {
     }
 
     /// Returns those of these nodes that have only just begun or ceased to answer.
-    pub fn unsteady(&mut self, nodes: &[Id], silent: &BTreeSet<Id>) -> BTreeSet<Id> {
-        self.since.retain(|node, it| nodes.contains(node) && it.0 == silent.contains(node));
+    pub fn unsteady(&mut self, nodes: &[Id], silent: &BTreeSet<Id>, now: Instant) -> BTreeSet<Id> {
+        self.changes.retain(|node, _| nodes.contains(node));
         let is_unsteady = |node: &Id| {
-            let now = (silent.contains(node), Instant::now());
-            self.since.entry(*node).or_insert(now).1.elapsed() < UNSTEADY
+            let is_silent = silent.contains(node);
+            let fresh = || Change { is_silent, at: now, first: now };
+            let last = self.changes.entry(*node).or_insert_with(fresh);
+            if last.is_silent != is_silent {
+                let first = if now - last.at < UNSTEADY { last.first } else { now };
+                *last = Change { first, ..fresh() };
+            }
+            now - last.at < UNSTEADY && now - last.first < FLAPPING
         };
         nodes.iter().copied().filter(is_unsteady).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_is_unsteady_after_a_change_but_not_for_as_long_as_it_flaps() {
+        let mut silences = Silences::default();
+        let mut now = Instant::now();
+        let node = [Id::from(1)];
+        for (seconds, is_silent, is_unsteady) in [
+            (0, false, true),
+            (7, true, true),
+            (7, false, true),
+            (7, true, false),
+            (11, true, false),
+            (1, false, true),
+            (9, false, true),
+            (1, false, false),
+        ] {
+            now += Duration::from_secs(seconds);
+            let silent = node.into_iter().filter(|_| is_silent).collect();
+            assert_eq!(silences.unsteady(&node, &silent, now).len(), usize::from(is_unsteady));
+        }
     }
 }

@@ -220,7 +220,13 @@ async fn cancel(executor: &Executor) -> Option<Reply> {
     // The move itself needs only its source, and is cancelled even without the voters.
     let reply = cancel_move(executor).await;
     let Some(id) = task else { return reply };
-    _ = timeout(ENDING, metadata.submit(Request::Operate(Update::CancelTask(id)))).await;
+    let agreed = timeout(ENDING, metadata.submit(Request::Operate(Update::CancelTask(id)))).await;
+    if reply.is_none() && matches!(agreed, Ok(Some(_))) {
+        return Some(Reply::error(
+            "TRYAGAIN a chain of the move does not answer. Once it is back, the move is cancelled, \
+             unless its source has given the keys up",
+        ));
+    }
     let mut versions = metadata.subscribe();
     let has_ended = |it: &Arc<Metadata>| it.operations.task.as_ref().is_none_or(|it| it.id != id);
     _ = timeout(ENDING, versions.wait_for(has_ended)).await;

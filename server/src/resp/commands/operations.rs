@@ -106,7 +106,7 @@ fn submit(executor: Executor, id: u64, update: Update) -> CommandResult {
     if !executor.node().metadata().reaches_voters() {
         return Err(Reply::error(
             "TRYAGAIN no majority of the coordinators of chain 1, or of the ring, answers: see \
-             `chainring status`",
+             `chainring status`. If chain 1 is lost, run `chainring recover --accept-loss`",
         ));
     }
     Action::exclusive(move |_, _| async move {
