@@ -60,6 +60,9 @@ pub fn operate(site: &Site<'_>, planned: &plan::Command) -> Result<Option<Comman
     {
         return skip("a node that seems lost may be running");
     }
+    if command.is("recover") && without_majority(site).iter().any(|it| !has_copy(site, *it)) {
+        return skip("only new nodes of a chain run, so its members must not be given up");
+    }
     if site.with(host, |it| it.power_cuts > 0) {
         return skip("its host has no power");
     }
@@ -95,6 +98,15 @@ pub fn without_majority(site: &Site<'_>) -> Vec<u32> {
         nodes.iter().any(|(_, node)| node.chain == *chain) && 2 * up <= seated.len()
     };
     record.views.keys().copied().filter(lacks_majority).collect()
+}
+
+/// Returns whether a node runs that has been a member of a chain, and so has had all its data.
+fn has_copy(site: &Site<'_>, chain: u32) -> bool {
+    let running = site.running();
+    let record = site.record();
+    let views = || record.views.get(&chain).into_iter().flatten();
+    let was_member = |id: &u32| views().any(|(_, view)| view.members.contains(id));
+    record.listed().any(|(id, node)| running.contains(&node.host) && was_member(&id))
 }
 
 /// Makes sure that the nodes which a recovery gives up stay off. Returns whether there are any.
