@@ -154,15 +154,13 @@ impl<'a, P: Operate> Host<'a, P> {
         self.silences.hear(own.coordinator_actor());
         let silent = self.silences.silent(&listed, self.node.answering());
         let of_chain = self.node.with_roster(|cluster| cluster.coordinator_actors(own.chain));
-        let group = self.node.group(silent.clone());
-        let missed = group.as_ref().map_or(&silent, |group| &group.silent);
-        let unsteady = self.silences.unsteady(&of_chain, missed, Instant::now());
+        let unsteady = self.silences.unsteady(&of_chain, &silent, Instant::now());
         let observed = Observed {
             nodes,
             removed,
             cluster_mode: members.file_has_cluster_mode(),
             coordinators: self.coordinators().unwrap_or_default(),
-            group: group.map(|group| Group { unsteady, ..group }),
+            group: self.node.group(silent.clone()).map(|group| Group { unsteady, ..group }),
             silent,
             commands: members.metadata.requests(),
         };

@@ -14,16 +14,13 @@ use std::collections::BTreeSet;
 
 impl<P: Operate> Context<P> {
     /// Returns what this node knows of its chain or ring, once its replica has started. `silent`
-    /// are the listed nodes that do not answer. Suspected members count as silent too, since a
-    /// chain suspects a crashed node long before the transport misses it.
+    /// are the listed nodes that do not answer.
     pub fn group(&self, mut silent: BTreeSet<Id>) -> Option<Group> {
         self.registry.with_role(Role::Replica).next()?.view()?;
         let chain = self.node.chain;
         let view = self.newest_view(chain)?;
         let (members, least) = P::members_to_keep(self, &view);
         let is_leaving = P::is_leaving(self);
-        let mut suspects = P::gone(self);
-        suspects.retain(|it| *it != self.node.replica() && view.members().contains(it));
         self.with_roster(|cluster| {
             // A node that is not listed keeps the id of its replica.
             let node_of = |replica: Id| {
@@ -34,7 +31,6 @@ impl<P: Operate> Context<P> {
             let in_view = BTreeSet::from_iter(view.members().into_iter().map(node_of));
             let is_unlisted = |node: &&Id| cluster.node_of_coordinator(**node).is_none();
             silent.extend(in_view.union(&coordinators).filter(is_unlisted));
-            silent.extend(suspects.into_iter().map(node_of));
             Some(Group {
                 chain,
                 epoch: view.epoch(),
