@@ -91,7 +91,7 @@ fn administration_is_for_those_who_may() {
     let mut refused = leave("app");
     eventually("the node knows its users", || {
         refused = leave("app");
-        words(&refused).contains("lacks the `admin` permission")
+        words(&refused).contains("needs the `admin` permission")
     });
     assert!(!refused.status.success());
     // The file is read a second after it was written, and the second user came later.

@@ -207,7 +207,8 @@ fn a_restore_that_loses_its_node_goes_on_only_if_that_cannot_write_later() {
         if is_paused {
             assert!(said.contains("node 1 does not answer, and may still have writes"), "{said}");
             new.process(0).signal(Signal::CONT);
-            assert!(run(&words).status.success());
+            let again = run(&words);
+            assert!(again.status.success(), "{}", String::from_utf8_lossy(&again.stderr));
         }
         let mut lengths = redis::pipe();
         (0..KEYS).for_each(|key| _ = lengths.llen(key));

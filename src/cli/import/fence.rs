@@ -55,8 +55,10 @@ fn new_id() -> u64 {
     fastrand::u64(..1 << 63)
 }
 
-fn lacks_voters(refusal: &Refusal) -> bool {
-    has_code(refusal, "UNKNOWN")
+/// Chooses one of all nodes' refusals: one with this code, or else any other than silence.
+fn most_telling(refusals: impl IntoIterator<Item = Refusal>, code: &str) -> Refusal {
+    let rank = |it: &Refusal| (has_code(it, code), !matches!(it, Refusal::Silent(_)));
+    refusals.into_iter().max_by_key(rank).expect("a cluster has a node")
 }
 
 fn note_unfenced(why: &str) {
@@ -71,24 +73,31 @@ impl Predecessor {
 
     /// Asks for the last restore. Returns `None` if the cluster or the user cannot have a fence.
     pub fn find(cluster: &ClusterFile) -> Option<Self> {
-        let began = Instant::now();
-        let mut why = String::new();
-        for node in &cluster.nodes {
-            let mut answer = Self::at(cluster, node);
-            while answer.as_ref().is_err_and(|it| has_code(it, "TRYAGAIN"))
-                && began.elapsed() < PATIENCE
-            {
-                sleep(AGAIN);
-                answer = Self::at(cluster, node);
-            }
-            why = match answer {
-                Ok(last) => return Some(last),
-                Err(it) if has_code(&it, "NOPERM") => "this user may not write all keys".into(),
-                Err(refusal) => refusal.why(),
-            };
-        }
+        let why = match Self::newest(cluster) {
+            Ok(last) => return Some(last),
+            Err(it) if has_code(&it, "NOPERM") => "this user may not write all keys".into(),
+            Err(refusal) => refusal.why(),
+        };
         note_unfenced(&why);
         None
+    }
+
+    /// Asks all nodes, since one that has just come back has an old version.
+    fn newest(cluster: &ClusterFile) -> Result<Self, Refusal> {
+        let began = Instant::now();
+        loop {
+            let answers = way::for_each(cluster, |_, node| Self::at(cluster, node));
+            let lasts = answers.iter().flatten();
+            if let Some(last) = lasts.max_by_key(|last| (last.begun, !last.is_running)) {
+                return Ok(*last);
+            }
+            let refusals = answers.into_iter().filter_map(Result::err);
+            let refusal = most_telling(refusals, "TRYAGAIN");
+            if !has_code(&refusal, "TRYAGAIN") || began.elapsed() >= PATIENCE {
+                return Err(refusal);
+            }
+            sleep(AGAIN);
+        }
     }
 
     /// Begins this restore, and waits until no node takes writes of the last one.
@@ -98,7 +107,7 @@ impl Predecessor {
     pub fn replace(self, cluster: &ClusterFile) -> Result<Fence, String> {
         let entry = match self.begin(cluster, new_id()) {
             Ok(entry) => entry,
-            Err(refusal) if lacks_voters(&refusal) => {
+            Err(refusal) if has_code(&refusal, "UNKNOWN") => {
                 note_unfenced(&refusal.why());
                 return Ok(Fence(None));
             }
@@ -124,7 +133,7 @@ impl Predecessor {
                 Err(refusal) => refusals.push(refusal),
             }
         }
-        Err(refusals.into_iter().max_by_key(lacks_voters).expect("a cluster has a node"))
+        Err(most_telling(refusals, "UNKNOWN"))
     }
 }
 
@@ -214,8 +223,7 @@ impl Fence {
     pub fn end(self, cluster: &ClusterFile) -> bool {
         let Some(Entry { id, known, has_lost_connection }) = self.entry() else { return true };
         if has_lost_connection {
-            let mut lasts = cluster.nodes.iter().map(|node| Predecessor::at(cluster, node));
-            return lasts.find_map(Result::ok).is_none_or(|last| last.begun <= known.begun);
+            return !Predecessor::newest(cluster).is_ok_and(|last| last.begun > known.begun);
         }
         let end = command("ENDRESTORE").arg(id).take();
         let mut replies = cluster.nodes.iter().map(|node| chains::ask(cluster, node, &end));
