@@ -2,10 +2,14 @@
 
 use crate::any_node::ask;
 use crate::batches::client::Client;
-use crate::harness::{Cluster, Protocol, Setup, answer, chainring, eventually, run, start};
+use crate::harness::keys::{PASSWORD, user};
+use crate::harness::{Cluster, Protocol, Setup, answer, chainring, eventually, output, run, start};
+use chainring_client::Connection;
 use redis::Commands;
 use rustix::process::Signal;
 use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// Starts three nodes, each with a file of its own.
 fn with_own_files(protocol: Protocol, options: &[&str]) -> Cluster {
@@ -156,66 +160,152 @@ fn a_restore_that_resumes_after_another_one_undoes_no_write() {
     assert_eq!(values.iter().filter(|value| *value != "newer").count(), 0);
 }
 
+const LISTS: u32 = 20_000;
+
+/// Returns a cluster of short lists, whose folder has the file `backup`.
+fn backup_of_lists() -> Cluster {
+    let old = Cluster::start(1);
+    let mut pushes = redis::pipe();
+    (0..LISTS).for_each(|key| _ = pushes.rpush(format!("k{key}"), "saved").ignore());
+    pushes.exec(&mut old.connect(0)).unwrap();
+    old.operate(&format!("backup {}", old.dir.path().join("backup").display())).unwrap();
+    old
+}
+
+fn restore(old: &Cluster, file: &Path) -> Command {
+    let mut restore = chainring();
+    restore.arg("restore").arg(old.dir.path().join("backup")).arg("--into").arg(file);
+    restore
+}
+
+/// Writes a copy of the cluster file in which a node is behind a forwarder.
+fn with_forwarder(cluster: &Cluster, node: usize) -> PathBuf {
+    let line = format!("resp = \"{}\"", cluster.resp[node]);
+    let text = fs::read_to_string(cluster.file()).unwrap();
+    let path = cluster.dir.path().join("forwarded.toml");
+    let text = text.replace(&line, &format!("{line}\nresp-listen = \"127.0.0.1:7\""));
+    chainring::config::write(&path, &text).unwrap();
+    path
+}
+
+/// Runs a restore, with a fault once it has written some keys. Returns what it has said.
+fn with_fault(
+    restore: &mut Command,
+    watcher: &mut Connection,
+    fault: impl FnOnce(),
+) -> Result<String, String> {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let mut restore = start(restore, log.path());
+    while answer::<u32>(|| redis::cmd("DBSIZE").query(watcher)) < 100 {
+        assert!(restore.0.try_wait().unwrap().is_none(), "it has ended before the fault");
+    }
+    fault();
+    let has_succeeded = restore.0.wait().unwrap().success();
+    let said = fs::read_to_string(log.path()).unwrap();
+    if has_succeeded { Ok(said) } else { Err(said) }
+}
+
+fn assert_restored(connection: &mut Connection) {
+    let mut lengths = redis::pipe();
+    (0..LISTS).for_each(|key| _ = lengths.llen(format!("k{key}")));
+    let lengths: Vec<u32> = answer(|| lengths.query(connection));
+    assert_eq!(lengths.iter().filter(|length| **length != 1).count(), 0);
+    assert_eq!(answer::<u32>(|| redis::cmd("DBSIZE").query(connection)), LISTS, "a mark is left");
+}
+
+fn refusal_of(mut restore: Command) -> String {
+    let ended = output(&mut restore);
+    assert!(!ended.status.success());
+    String::from_utf8(ended.stderr).unwrap()
+}
+
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
-fn an_unfinished_restore_is_not_replaced_while_a_node_is_paused() {
-    let old = Cluster::start(1);
-    assert_eq!(ask(&old, 0, "SET k saved"), "OK");
-    let backup = old.dir.path().join("backup").display().to_string();
-    old.operate(&format!("backup {backup}")).unwrap();
-
+fn an_unfinished_restore_is_not_replaced_while_a_node_may_be_paused() {
+    let old = backup_of_lists();
     let mut new = Cluster::start(3);
     let begin = format!("CHAINRING BEGINRESTORE 7 {}", last_restore(&new, 0));
     assert!(ask(&new, 0, &begin).parse::<u64>().is_ok());
     new.process(2).signal(Signal::STOP);
-    let words = ["restore", &backup, "--into", &new.file().display().to_string()];
-    let refusal = String::from_utf8(run(&words).stderr).unwrap();
-    assert!(refusal.contains("node 3 does not answer, and may still have writes"), "{refusal}");
+    let paused = refusal_of(restore(&old, &new.file()));
     new.kill(2);
-    assert!(run(&words).status.success());
-    assert_eq!(ask(&new, 0, "GET k; DBSIZE"), "saved; 1");
+    for refusal in [paused, refusal_of(restore(&old, &with_forwarder(&new, 2)))] {
+        assert!(refusal.contains("node 3 may still have writes"), "{refusal}");
+    }
+    assert!(output(&mut restore(&old, &new.file())).status.success());
+    assert_restored(&mut new.connect(0));
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn an_unfinished_restore_is_not_replaced_without_the_voters() {
+    let old = Cluster::start(1);
+    assert_eq!(ask(&old, 0, "SET k saved"), "OK");
+    old.operate(&format!("backup {}", old.dir.path().join("backup").display())).unwrap();
+    let options = &["--coordinators", "1"];
+    let mut new = Cluster::set_up(Setup { protocol: Protocol::Ring, options, ..Setup::default() });
+    let begun = ask(&new, 0, &format!("CHAINRING BEGINRESTORE 7 {}", last_restore(&new, 0)));
+    eventually("it spreads", || last_restore(&new, 1).to_string() == begun);
+    new.kill(0);
+    let refusal = refusal_of(restore(&old, &new.file()));
+    assert!(refusal.contains("majority"), "{refusal}");
+    assert_eq!(ask(&new, 1, "EXISTS k"), "0");
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_restore_that_loses_its_node_goes_on_only_if_that_cannot_write_later() {
-    const KEYS: u32 = 20_000;
-    let old = Cluster::start(1);
-    let mut pushes = redis::pipe();
-    (0..KEYS).for_each(|key| _ = pushes.rpush(key, "saved").ignore());
-    pushes.exec(&mut old.connect(0)).unwrap();
-    let backup = old.dir.path().join("backup").display().to_string();
-    old.operate(&format!("backup {backup}")).unwrap();
-
+    let old = backup_of_lists();
     for is_paused in [false, true] {
         let mut new = Cluster::start(3);
         new.until_newest_level();
-        let words = ["restore", &backup, "--into", &new.file().display().to_string()];
-        let mut restore = start(chainring().args(words), &new.dir.path().join("said"));
         let mut connection = new.connect(2);
-        while answer::<u32>(|| redis::cmd("DBSIZE").query(&mut connection)) < 100 {
-            assert!(restore.0.try_wait().unwrap().is_none(), "it has ended before the fault");
-        }
-        if is_paused {
-            new.process(0).signal(Signal::STOP)
-        } else {
-            new.kill(0)
-        }
-        let has_succeeded = restore.0.wait().unwrap().success();
-        let said = fs::read_to_string(new.dir.path().join("said")).unwrap();
-        assert_eq!(has_succeeded, !is_paused, "{said}");
-        if is_paused {
-            assert!(said.contains("node 1 does not answer, and may still have writes"), "{said}");
+        let ended = with_fault(&mut restore(&old, &new.file()), &mut connection, || {
+            if is_paused { new.process(0).signal(Signal::STOP) } else { new.kill(0) }
+        });
+        assert_eq!(ended.is_err(), is_paused, "{ended:?}");
+        if let Err(said) = ended {
+            assert!(said.contains("node 1 may still have writes"), "{said}");
             new.process(0).signal(Signal::CONT);
-            let again = run(&words);
+            let again = output(&mut restore(&old, &new.file()));
             assert!(again.status.success(), "{}", String::from_utf8_lossy(&again.stderr));
         }
-        let mut lengths = redis::pipe();
-        (0..KEYS).for_each(|key| _ = lengths.llen(key));
-        let lengths: Vec<u32> = answer(|| lengths.query(&mut connection));
-        assert_eq!(lengths.iter().filter(|length| **length != 1).count(), 0);
-        assert_eq!(ask(&new, 2, "DBSIZE"), KEYS.to_string(), "it has left no mark");
+        assert_restored(&mut connection);
     }
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_restore_that_loses_a_connection_waits_for_no_other_node() {
+    let old = backup_of_lists();
+    let mut new = Cluster::start(3);
+    new.until_newest_level();
+    new.kill(2);
+    let mut restore = restore(&old, &with_forwarder(&new, 2));
+    let mut connection = new.connect(1);
+    let cut = || assert_ne!(ask(&new, 0, "CLIENT KILL TYPE normal"), "0");
+    with_fault(&mut restore, &mut connection, cut).unwrap();
+    assert_restored(&mut connection);
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_restore_without_an_entry_in_the_metadata_waits_for_its_lost_node_too() {
+    let old = backup_of_lists();
+    let mut new = Cluster::start(3);
+    user(&new.file(), "root", &[]);
+    user(&new.file(), "app", &["--keys", "k*"]);
+    let log_in = |node: usize, name: &str| {
+        let mut connection = new.connect(node);
+        redis::cmd("AUTH").arg(name).arg(PASSWORD).exec(&mut connection).map(|()| connection)
+    };
+    eventually("the users are there", || (0..3).all(|node| log_in(node, "app").is_ok()));
+    let mut connection = log_in(2, "root").unwrap();
+    let mut restore = restore(&old, &with_forwarder(&new, 0));
+    restore.envs([("CHAINRING_USER", "app"), ("CHAINRING_PASSWORD", PASSWORD)]);
+    let said = with_fault(&mut restore, &mut connection, || new.kill(0)).unwrap_err();
+    assert!(said.contains("may not write all keys"), "{said}");
+    assert!(said.contains("node 1 may still have writes"), "{said}");
 }
 
 #[test]

@@ -296,7 +296,7 @@ fn import(
         say!("{} of {} are in the cluster.", size(contents), backup.name);
         return Ok(ExitCode::SUCCESS);
     }
-    let mut writes = Writes::new(cluster, connection);
+    let mut writes = Writes::new(&cluster, fence::Fence::default(), None)?;
     let claims = write(backup, contents, &mut writes)?;
     let (refused, of) = (writes.refused(), &backup.name);
     let written = contents.keys.saturating_sub(refused);

@@ -31,7 +31,11 @@ pub fn connect(
     let mut connected = chainring_client::connect_by(&way, all[0], patience);
     for other in &all[1..] {
         if connected.as_ref().is_err_and(RedisError::is_io_error) {
-            connected = chainring_client::connect_by(&way, *other, patience).or(connected);
+            match chainring_client::connect_by(&way, *other, patience) {
+                // Any other failure shows that something may listen there.
+                Err(error) if error.is_io_error() && !error.is_timeout() => {}
+                further => connected = further,
+            }
         }
     }
     Ok(connected)
@@ -40,6 +44,14 @@ pub fn connect(
 /// Connects to the client listener of a node of this cluster: the first that can read keys, or else
 /// the first that answers.
 pub fn connect_to_any(cluster: &ClusterFile, patience: Duration) -> Result<Connection, String> {
+    choose_and_connect(cluster, patience).map(|(_, connection)| connection)
+}
+
+/// Works like [`connect_to_any`], and also returns the node.
+pub fn choose_and_connect(
+    cluster: &ClusterFile,
+    patience: Duration,
+) -> Result<(&NodeConfig, Connection), String> {
     // A node's refusal is a more useful error than another node being down.
     let (mut why, mut refusal) = (String::new(), None);
     let mut chosen = None;
@@ -70,7 +82,7 @@ pub fn connect_to_any(cluster: &ClusterFile, patience: Duration) -> Result<Conne
         return Err(format!("no node of the cluster answers; {}", refusal.unwrap_or(why)));
     };
     let connected = connect(cluster, node, patience)?;
-    let connected = connected.and_then(|mut it| cover_all_chains(&mut it).map(|()| it));
+    let connected = connected.and_then(|mut it| cover_all_chains(&mut it).map(|()| (node, it)));
     connected
         .map_err(|error| format!("node {}: {}", node.id, Failure::of(cluster, node, &error).why))
 }

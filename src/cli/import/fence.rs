@@ -4,7 +4,9 @@
 //! any other. So a restore that replaces an unfinished one first waits for every running node.
 //!
 //! A node may still have the commands of a connection that has failed. So a restore that loses a
-//! connection replaces itself in the same way before it goes on, and otherwise stays unfinished.
+//! connection replaces itself in the same way, and waits for that node before it goes on. Otherwise
+//! it stays unfinished. A restore that cannot have an entry in the metadata waits for the same
+//! nodes to run, so that their commands end.
 
 use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::failure::{Cause, Failure};
@@ -13,6 +15,7 @@ use chainring::config::NodeConfig;
 use chainring::internal::ClusterFile;
 use chainring_client::Connection;
 use redis::RedisResult;
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -29,22 +32,23 @@ pub struct Predecessor {
     deadline: Duration,
 }
 
-/// This restore's entry in the metadata, unless the cluster or the user cannot have one.
+/// Guards the connections of one restore. The default has no entry, and serves imports too.
 #[derive(Clone, Default)]
-pub struct Fence(Option<Arc<Mutex<Entry>>>);
+pub struct Fence(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    /// This restore's entry in the metadata, unless the cluster or the user cannot have one.
+    entry: Option<Entry>,
+    /// The nodes that may still have the commands of a failed connection.
+    lost: BTreeSet<u32>,
+}
 
 #[derive(Clone, Copy)]
 struct Entry {
     id: u64,
     /// What a restore that replaces this one has to know of it.
     known: Predecessor,
-    /// Whether a connection with this id has failed.
-    has_lost_connection: bool,
-}
-
-/// Locks an entry. Each change is one assignment, so a poisoned lock is sound.
-fn lock(entry: &Mutex<Entry>) -> MutexGuard<'_, Entry> {
-    entry.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn has_code(refusal: &Refusal, wanted: &str) -> bool {
@@ -100,23 +104,17 @@ impl Predecessor {
         }
     }
 
-    /// Begins this restore, and waits until no node takes writes of the last one.
-    ///
-    /// # Errors
-    /// When another restore has begun in the meantime, or a node may still have such writes.
-    pub fn replace(self, cluster: &ClusterFile) -> Result<Fence, String> {
-        let entry = match self.begin(cluster, new_id()) {
-            Ok(entry) => entry,
-            Err(refusal) if has_code(&refusal, "UNKNOWN") => {
+    /// Replaces this restore with a new one. That gets no entry if the voters do not answer, which
+    /// is allowed only after a finished restore.
+    fn replace(self, cluster: &ClusterFile) -> Result<Option<Entry>, String> {
+        match self.begin(cluster, new_id()) {
+            Ok(entry) => Ok(Some(entry)),
+            Err(refusal) if has_code(&refusal, "UNKNOWN") && !self.is_running => {
                 note_unfenced(&refusal.why());
-                return Ok(Fence(None));
+                Ok(None)
             }
-            Err(refusal) => return Err(refusal.why()),
-        };
-        if self.is_running {
-            entry.await_nodes(cluster)?;
+            Err(refusal) => Err(refusal.why()),
         }
-        Ok(Fence(Some(Arc::new(Mutex::new(entry)))))
     }
 
     /// Lets the voters replace this restore with a new one. That may be repeated with the same id.
@@ -127,7 +125,7 @@ impl Predecessor {
             match chains::ask(cluster, node, &begin) {
                 Ok(begun) => {
                     let known = Predecessor { begun, is_running: true, ..self };
-                    return Ok(Entry { id, known, has_lost_connection: false });
+                    return Ok(Entry { id, known });
                 }
                 Err(refusal) if has_code(&refusal, "BUSY") => return Err(refusal),
                 Err(refusal) => refusals.push(refusal),
@@ -138,53 +136,96 @@ impl Predecessor {
 }
 
 impl Entry {
-    /// Waits until no node takes writes of an earlier restore.
-    fn await_nodes(self, cluster: &ClusterFile) -> Result<(), String> {
-        let Predecessor { begun, deadline, .. } = self.known;
-        let has_shut_out = way::for_each(cluster, |_, node| has_shut_out(cluster, node, begun));
-        let unsure = cluster.nodes.iter().zip(has_shut_out).find(|(_, has)| !has);
-        if let Some((NodeConfig { id, .. }, _)) = unsure {
-            return Err(format!(
-                "node {id} does not answer, and may still have writes of an unfinished restore: \
-                 let it run, stop its process, or replace it, and then restore again"
-            ));
+    /// Gives this restore a new id, so that nodes close its connections.
+    fn renew(self, cluster: &ClusterFile) -> Result<Entry, String> {
+        let began = Instant::now();
+        let id = new_id();
+        loop {
+            match self.known.begin(cluster, id) {
+                // The lost node may have been the voters' proposer.
+                Err(it) if !has_code(&it, "BUSY") && began.elapsed() < PATIENCE => sleep(AGAIN),
+                renewed => return renewed.map_err(Refusal::why),
+            }
         }
-        // The writes that have left their nodes end by their deadline.
-        sleep(deadline);
-        Ok(())
     }
 }
 
-/// Returns whether a node knows the restore that began in this version, or has no process.
-fn has_shut_out(cluster: &ClusterFile, node: &NodeConfig, begun: u64) -> bool {
+/// Waits until these nodes have no writes left that were sent before the restore got this entry.
+fn await_nodes(
+    cluster: &ClusterFile,
+    nodes: &BTreeSet<u32>,
+    entry: Option<Entry>,
+) -> Result<(), String> {
+    let known = entry.map(|entry| entry.known);
+    let check = |_, node: &NodeConfig| match nodes.contains(&node.id) {
+        true => await_node(cluster, node, known.map(|known| known.begun)),
+        false => Ok(()),
+    };
+    way::for_each(cluster, check).into_iter().collect::<Result<(), String>>()?;
+    // The writes that have left their nodes end by their deadline.
+    sleep(known.map_or_else(|| cluster.tuning().deadline(cluster), |known| known.deadline));
+    Ok(())
+}
+
+/// Waits until a node has no process, or answers and knows the restore that began in this version.
+fn await_node(cluster: &ClusterFile, node: &NodeConfig, begun: Option<u64>) -> Result<(), String> {
     let began = Instant::now();
-    while began.elapsed() < PATIENCE {
-        if let Ok(Err(error)) = way::connect(cluster, node, PATIENCE)
-            && Failure::of(cluster, node, &error).cause == Cause::NotListening
-        {
-            return true;
-        }
-        if Predecessor::at(cluster, node).is_ok_and(|last| last.begun >= begun) {
-            return true;
+    loop {
+        let why = match Predecessor::at(cluster, node) {
+            Err(Refusal::Silent(_)) if has_no_process(cluster, node) => return Ok(()),
+            Err(Refusal::Silent(why)) => why,
+            Ok(last) if Some(last.begun) < begun => "it is cut off from the others".into(),
+            Err(refusal) if begun.is_some() => refusal.why(),
+            _ => return Ok(()),
+        };
+        if began.elapsed() >= PATIENCE {
+            return Err(format!(
+                "node {} may still have writes that it has not answered, and has to run or be \
+                 replaced first ({why})",
+                node.id
+            ));
         }
         sleep(AGAIN);
     }
-    false
+}
+
+/// Returns whether the node's own port refuses connections. A forwarder may refuse them for a node
+/// that hangs.
+fn has_no_process(cluster: &ClusterFile, node: &NodeConfig) -> bool {
+    let is_refusal = |error| Failure::of(cluster, node, &error).cause == Cause::NotListening;
+    cluster.tuning().addresses(node).resp_listen.is_none()
+        && way::connect(cluster, node, PATIENCE).is_ok_and(|it| it.is_err_and(is_refusal))
 }
 
 impl Fence {
-    fn entry(&self) -> Option<Entry> {
-        self.0.as_deref().map(|entry| *lock(entry))
+    /// Locks the state. Each change is one step, so a poisoned lock is sound.
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Begins a restore. After an unfinished one, it waits until no node has writes of that.
+    ///
+    /// # Errors
+    /// When another restore has begun in the meantime, or a node may still have such writes.
+    pub fn begin(
+        cluster: &ClusterFile,
+        predecessor: Option<Predecessor>,
+        is_incomplete: bool,
+    ) -> Result<Self, String> {
+        let entry = predecessor.map_or(Ok(None), |last| last.replace(cluster))?;
+        if is_incomplete || predecessor.is_some_and(|last| last.is_running) {
+            await_nodes(cluster, &cluster.nodes.iter().map(|node| node.id).collect(), entry)?;
+        }
+        Ok(Fence(Arc::new(Mutex::new(State { entry, lost: BTreeSet::new() }))))
     }
 
     /// Connects to any node, for only as long as this restore is the running one.
     pub fn connect(&self, cluster: &ClusterFile) -> Result<Fenced, String> {
         let began = Instant::now();
         loop {
-            let connection = way::connect_to_any(cluster, pages::PATIENCE)?;
-            let id = self.entry().map(|entry| entry.id);
-            let mut fenced = Fenced { connection, fence: self.clone(), id };
-            let Some(id) = id else { return Ok(fenced) };
+            let (node, connection) = way::choose_and_connect(cluster, pages::PATIENCE)?;
+            let mut fenced = Fenced { connection, fence: self.clone(), node: node.id };
+            let Some(Entry { id, .. }) = self.state().entry else { return Ok(fenced) };
             match command("USERESTORE").arg(id).exec(&mut fenced.connection) {
                 Ok(()) => return Ok(fenced),
                 // The node may have died, or may not have the newest version yet.
@@ -199,30 +240,24 @@ impl Fence {
     /// # Errors
     /// When another restore has begun in the meantime, or a node may still have such commands.
     pub fn settle(&self, cluster: &ClusterFile) -> Result<(), String> {
-        let Some(shared) = &self.0 else { return Ok(()) };
-        let old = *lock(shared);
-        if !old.has_lost_connection {
+        let lost = std::mem::take(&mut self.state().lost);
+        if lost.is_empty() {
             return Ok(());
         }
-        let began = Instant::now();
-        let id = new_id();
-        let new = loop {
-            match old.known.begin(cluster, id) {
-                Ok(new) => break new,
-                // The lost node may have been the voters' proposer.
-                Err(it) if !has_code(&it, "BUSY") && began.elapsed() < PATIENCE => sleep(AGAIN),
-                Err(refusal) => return Err(refusal.why()),
-            }
-        };
-        *lock(shared) = new;
-        new.await_nodes(cluster).inspect_err(|_| lock(shared).has_lost_connection = true)
+        let old = self.state().entry;
+        let settled = old.map(|old| old.renew(cluster)).transpose().and_then(|new| {
+            self.state().entry = new;
+            await_nodes(cluster, &lost, new)
+        });
+        settled.inspect_err(|_| self.state().lost.extend(lost))
     }
 
     /// Ends this restore, unless a node may still have its commands. Returns `false` if another
     /// restore has replaced it.
     pub fn end(self, cluster: &ClusterFile) -> bool {
-        let Some(Entry { id, known, has_lost_connection }) = self.entry() else { return true };
-        if has_lost_connection {
+        let state = self.state();
+        let Some(Entry { id, known }) = state.entry else { return true };
+        if !state.lost.is_empty() {
             return !Predecessor::newest(cluster).is_ok_and(|last| last.begun > known.begun);
         }
         let end = command("ENDRESTORE").arg(id).take();
@@ -236,14 +271,7 @@ impl Fence {
 pub struct Fenced {
     connection: Connection,
     fence: Fence,
-    id: Option<u64>,
-}
-
-impl From<Connection> for Fenced {
-    /// Takes a connection that belongs to no restore.
-    fn from(connection: Connection) -> Self {
-        Fenced { connection, fence: Fence::default(), id: None }
-    }
+    node: u32,
 }
 
 impl Fenced {
@@ -254,11 +282,8 @@ impl Fenced {
         exchange: impl FnOnce(&mut Connection) -> RedisResult<T>,
     ) -> RedisResult<T> {
         let replies = exchange(&mut self.connection);
-        if replies.as_ref().is_err_and(|error| error.code().is_none())
-            && let Some(mut entry) = self.fence.0.as_deref().map(lock)
-            && Some(entry.id) == self.id
-        {
-            entry.has_lost_connection = true;
+        if replies.as_ref().is_err_and(|error| error.code().is_none()) {
+            self.fence.state().lost.insert(self.node);
         }
         replies
     }

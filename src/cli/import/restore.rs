@@ -182,9 +182,8 @@ impl Source {
         let predecessor = stays.then(|| Predecessor::find(cluster)).flatten();
         let marker = Marker::of(cluster, &self.archive.manifest);
         // A restore that is refused must not replace a running one.
-        check_target(cluster, &marker)?;
-        let fence = predecessor.map_or(Ok(Fence::default()), |it| it.replace(cluster));
-        let fence = fence.map_err(nothing)?;
+        let is_incomplete = check_target(cluster, &marker)?;
+        let fence = Fence::begin(cluster, predecessor, is_incomplete).map_err(nothing)?;
         let filled = self.fill_behind(&fence, cluster, marker, stays);
         match fence.end(cluster) {
             false if filled.is_err() => Err("another restore has replaced this one".to_string()),
@@ -223,7 +222,7 @@ impl Source {
         fence: &Fence,
         lease: Lease,
     ) -> Result<(), String> {
-        let mut writes = Writes::behind(cluster, fence.clone(), lease)?;
+        let mut writes = Writes::new(cluster, fence.clone(), Some(lease))?;
         let claims = write(&mut self.backup, &self.contents, &mut writes)?;
         match (writes.refused(), writes.refused_libraries) {
             (0, 0) if !claims.hold() => Err("the cluster has not confirmed all keys".to_string()),

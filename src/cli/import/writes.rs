@@ -13,7 +13,7 @@ use chainring::internal::ClusterFile;
 use chainring_tools::sorter;
 use redis::{ConnectionLike, RedisError, Value};
 use std::collections::BTreeSet;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Maximum number of commands in flight, and their maximum size.
 const WRITES: usize = 256;
@@ -54,14 +54,16 @@ pub struct Writes {
 }
 
 impl Writes {
-    pub fn new(cluster: ClusterFile, connection: impl Into<Fenced>) -> Self {
+    /// Connects to a node. With a restore's fence and lease, it writes only for as long as that
+    /// restore is the running one.
+    pub fn new(cluster: &ClusterFile, fence: Fence, lease: Option<Lease>) -> Result<Self, String> {
         let (waiting, again, refused) = Default::default();
         let (selected, dropped) = (None, None);
-        Writes {
-            cluster,
-            connection: connection.into(),
-            fence: Fence::default(),
-            lease: None,
+        Ok(Writes {
+            cluster: cluster.clone(),
+            connection: fence.connect(cluster)?,
+            fence,
+            lease,
             selected,
             waiting,
             bytes: 0,
@@ -71,13 +73,7 @@ impl Writes {
             refused,
             refused_libraries: 0,
             acknowledged: 0,
-        }
-    }
-
-    /// Writes only for as long as a restore is the running one.
-    pub fn behind(cluster: &ClusterFile, fence: Fence, lease: Lease) -> Result<Self, String> {
-        let writes = Writes::new(cluster.clone(), fence.connect(cluster)?);
-        Ok(Writes { fence, lease: Some(lease), ..writes })
+        })
     }
 
     /// How many keys were refused.
@@ -117,6 +113,8 @@ impl Writes {
     /// Sends all that waits, until each key is written, deleted for a further pass, or refused.
     fn send(&mut self) -> Result<(), String> {
         let start = Instant::now();
+        // The longest wait for a lost node, which does not count against the patience.
+        let mut settling = Duration::ZERO;
         self.bytes = 0;
         while !self.waiting.is_empty() {
             self.lease.iter().try_for_each(Lease::check)?;
@@ -125,10 +123,14 @@ impl Writes {
                 Ok(answers) => answers.into_iter().map(Some).collect(),
                 // The node has died or is cut off: another one takes over.
                 Err(error) => {
-                    self.fence.settle(&self.cluster)?;
-                    let another = (start.elapsed() < 2 * PATIENCE)
+                    let lost = Instant::now();
+                    self.fence.settle(&self.cluster).map_err(|why| self.advise(why))?;
+                    settling = settling.max(lost.elapsed());
+                    let another = (start.elapsed() < 2 * PATIENCE + settling)
                         .then(|| self.fence.connect(&self.cluster).ok());
-                    self.connection = another.flatten().ok_or_else(|| stopped(&error))?;
+                    self.connection = another.flatten().ok_or_else(|| {
+                        self.advise(format!("the cluster stopped answering: {error}"))
+                    })?;
                     self.selected = None;
                     vec![None; sent.len()]
                 }
@@ -144,7 +146,7 @@ impl Writes {
                     None => None,
                 };
                 if failed.replace(command.number) != Some(command.number) {
-                    self.fail(command, error, start.elapsed() < PATIENCE)?;
+                    self.fail(command, error, start.elapsed() < PATIENCE + settling)?;
                 }
             }
             if !self.waiting.is_empty() {
@@ -177,7 +179,7 @@ impl Writes {
                 Some("TRYAGAIN" | "UNKNOWN") if is_patient => false,
                 _ if is_node_failure(error) => match self.repeated.insert(command.number) {
                     true => false,
-                    false => return Err(format!("{error}. Then import again, with --replace")),
+                    false => return Err(self.advise(error.to_string())),
                 },
                 // The next pass has smaller commands.
                 Some("ERR" | "OOM") if sorter::is_large(&command.words) => false,
@@ -204,6 +206,11 @@ impl Writes {
         Ok(())
     }
 
+    /// Adds what to do after an import has failed. A restore has its own advice.
+    fn advise(&self, why: String) -> String {
+        if self.lease.is_some() { why } else { why + ". Then import again, with --replace" }
+    }
+
     fn refuse(&mut self, command: &Command, why: &str) {
         let is_new = self.refused.insert(command.number);
         self.refused_libraries += u64::from(is_new && command.is_library());
@@ -213,8 +220,4 @@ impl Writes {
             show!("{}: {why}\n", shown.escape_debug());
         }
     }
-}
-
-fn stopped(error: &RedisError) -> String {
-    format!("the cluster stopped answering: {error}. Import it again, with --replace")
 }
