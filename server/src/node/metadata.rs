@@ -105,10 +105,13 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
         if timer == Timer::Round {
             actor = host.actor();
             if !shared.are_voters_given_up() {
-                let mut orders = shared.current().next_steps(id, actor.observed()).orders;
+                let current = shared.current();
+                let mut orders = current.next_steps(id, actor.observed()).orders;
                 // Before this node's last restart, an operator may have given the voters up and
                 // brought it back.
-                orders.retain(|order| *order != Order::Belong(false) || shared.reaches_voters());
+                let may_leave =
+                    shared.reaches_voters() && host.silences.is_sure_of(&current.voters.nodes);
+                orders.retain(|order| *order != Order::Belong(false) || may_leave);
                 orders.into_iter().for_each(|order| node.carry_out(order));
             }
         }

@@ -30,22 +30,34 @@ pub(super) struct Silences {
     heard: BTreeMap<Id, Instant>,
     /// The last change of each node of this node's chain or ring.
     changes: BTreeMap<Id, Change>,
+    /// The nodes that count as answering only because they were listed so recently.
+    presumed: BTreeSet<Id>,
 }
 
 impl Silences {
     pub fn hear(&mut self, node: Id) {
         self.heard.insert(node, Instant::now());
+        self.presumed.remove(&node);
     }
 
     /// Returns the listed nodes that are not among those `answering` handshakes. An unencrypted
     /// cluster has no handshakes, so there each node asks all others in each round.
     pub fn silent(&mut self, listed: &[Id], answering: Option<BTreeSet<Id>>) -> BTreeSet<Id> {
         self.heard.retain(|node, _| listed.contains(node));
-        let is_silent = |node: &Id| match &answering {
-            Some(answering) => !answering.contains(node),
-            None => self.heard.entry(*node).or_insert_with(Instant::now).elapsed() > SILENCE,
-        };
-        listed.iter().copied().filter(is_silent).collect()
+        if let Some(answering) = answering {
+            return listed.iter().copied().filter(|node| !answering.contains(node)).collect();
+        }
+        self.presumed.extend(listed.iter().filter(|node| !self.heard.contains_key(node)));
+        let is_silent =
+            |node: &Id| self.heard.entry(*node).or_insert_with(Instant::now).elapsed() > SILENCE;
+        let silent = BTreeSet::from_iter(listed.iter().copied().filter(is_silent));
+        self.presumed.retain(|node| listed.contains(node) && !silent.contains(node));
+        silent
+    }
+
+    /// Returns whether each of these nodes has been heard, or has had the time for that.
+    pub fn is_sure_of(&self, nodes: &[Id]) -> bool {
+        !nodes.iter().any(|node| self.presumed.contains(node))
     }
 
     /// Returns those of these nodes that have only just begun or ceased to answer.
@@ -68,6 +80,18 @@ impl Silences {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn without_handshakes_a_node_is_presumed_to_answer_until_it_is_heard_or_silent() {
+        let mut silences = Silences::default();
+        let nodes = [Id::from(1), Id::from(2)];
+        assert!(silences.silent(&nodes, None).is_empty());
+        silences.hear(nodes[0]);
+        assert!(silences.is_sure_of(&nodes[..1]) && !silences.is_sure_of(&nodes));
+        silences.heard.insert(nodes[1], Instant::now() - 2 * SILENCE);
+        assert_eq!(silences.silent(&nodes, None), [nodes[1]].into());
+        assert!(silences.is_sure_of(&nodes));
+    }
 
     #[test]
     fn a_node_is_unsteady_after_a_change_but_not_for_as_long_as_it_flaps() {
