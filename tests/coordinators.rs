@@ -263,6 +263,17 @@ fn a_chain_is_recovered_from_one_member() {
 /// Each key has three replicas among five nodes, so every key has one on a surviving disk.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_ring_is_not_recovered_from_a_node_that_has_left() {
+    let mut cluster = Cluster::of(Protocol::Ring, 4);
+    cluster.until_healthy();
+    cluster.operate("leave 4 --wait").unwrap();
+    [1, 2, 3].into_iter().for_each(|id| lose(&mut cluster, id));
+    let refusal = || cluster.operate("recover --yes").unwrap_err();
+    eventually("it is refused", || refusal().contains("no member of the ring answers"));
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_is_recovered_from_the_surviving_disks() {
     let mut cluster = Cluster::of(Protocol::Ring, 5);
     fill(&cluster);

@@ -248,6 +248,11 @@ fn is_lost(group: &Group<'_>, answering: &BTreeSet<Id>) -> Result<(), String> {
                     key. Nothing was changed"
             .to_string());
     }
+    if cluster.protocol == Protocol::Ring && group.seen.in_view.is_subset(&group.seen.silent) {
+        return Err("no member of the ring answers, and other nodes have none of its keys: start \
+                    a member, or restore a backup. Nothing was changed"
+            .to_string());
+    }
     if cluster.protocol == Protocol::Ring || group.has_majority() {
         return Ok(());
     }
