@@ -61,7 +61,7 @@ pub fn operate(site: &Site<'_>, planned: &plan::Command) -> Result<Option<Comman
         return skip("a node that seems lost may be running");
     }
     if command.is("recover") && without_majority(site).iter().any(|it| !has_copy(site, *it)) {
-        return skip("only new nodes of a chain run, so its members must not be given up");
+        return skip("no running node has the keys, so the members must not be given up");
     }
     if site.with(host, |it| it.power_cuts > 0) {
         return skip("its host has no power");
@@ -100,11 +100,13 @@ pub fn without_majority(site: &Site<'_>) -> Vec<u32> {
     record.views.keys().copied().filter(lacks_majority).collect()
 }
 
-/// Returns whether a node runs that has been a member of a chain, and so has had all its data.
+/// Returns whether a node runs that has been a member of a chain, and so has had all its data. A
+/// ring's node drops its keys when it leaves.
 fn has_copy(site: &Site<'_>, chain: u32) -> bool {
     let running = site.running();
     let record = site.record();
-    let views = || record.views.get(&chain).into_iter().flatten();
+    let count = if record.is_ring { 1 } else { usize::MAX };
+    let views = || record.views.get(&chain).into_iter().flatten().rev().take(count);
     let was_member = |id: &u32| views().any(|(_, view)| view.members.contains(id));
     record.listed().any(|(id, node)| running.contains(&node.host) && was_member(&id))
 }

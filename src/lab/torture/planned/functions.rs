@@ -19,10 +19,14 @@ pub fn run(site: &Site<'_>, mut sessions: [Session<'_>; 2]) {
             return;
         }
         let [first, second] = &mut sessions;
-        let accepted = thread::scope(|scope| {
-            let other = scope.spawn(|| load(second, round, 1));
-            [load(first, round, 0), other.join().ok().flatten()]
-        });
+        // Until an upgrade is complete, each chain decides such a race by itself.
+        let accepted = match site.plan.is_earlier {
+            true => [load(first, round, 0), load(second, round, 1)],
+            false => thread::scope(|scope| {
+                let other = scope.spawn(|| load(second, round, 1));
+                [load(first, round, 0), other.join().ok().flatten()]
+            }),
+        };
         // After any other outcome, the chains may differ until a load is sent again.
         if let [Some(zero), Some(one)] = accepted {
             let finding = match zero == one {

@@ -40,8 +40,11 @@ fn last_of<'a>(commands: &[&'a Command]) -> Option<&'a Command> {
 
 fn check_node(record: &Record, id: u32, node: &Node) -> Option<String> {
     let asks = |command: &Command| wish(command, id, node);
+    // A new chain can be removed before its nodes have started.
+    let additions = record.commands.iter().filter(|it| it.is("chains add") && it.added >= Some(id));
+    let came = additions.map(|it| it.span.ended).fold(node.listed.began, Ord::min);
     // A chain that was removed before the node came may have had its chain's number.
-    let is_meant = |it: &Command| node.listed.began <= it.span.ended || it.added == Some(id);
+    let is_meant = |it: &Command| came <= it.span.ended || it.added == Some(id);
     let all = record.commands.iter().filter(|it| asks(it).is_some() && is_meant(it));
     let taken = Vec::from_iter(all.filter(|it| !record.is_refused(it)));
     let removals = Vec::from_iter(taken.iter().filter(|it| asks(it) == Some(Wish::Removed)));
