@@ -16,6 +16,7 @@ use crate::cli::me;
 use chainring::config::{Addresses, Protocol};
 use chainring::internal::ClusterFile;
 use clap::{Args, Subcommand};
+use std::path::Path;
 use std::process::ExitCode;
 
 /// What to do with the chains.
@@ -95,18 +96,38 @@ fn add(args: &AddArgs) -> Result<(), String> {
     };
     let tuning = change.file.tuning();
     addresses.iter_mut().try_for_each(|it| zones::fit(it, None, (&change.file, tuning)))?;
+    if let Some(chain) = chain_at(&change.file, &addresses) {
+        say!("Chain {chain} has these nodes already, and is in {}.", quoted(file));
+        say_next_steps(file, &change.file, chain, is_local);
+        return Ok(());
+    }
     addresses.iter().try_for_each(|new| check_ports(&change.file, new))?;
     let grown = add_chain(file, &change.file, addresses, coordinators, is_local)?;
     let told = change.commit(&grown)?;
-    let cluster = grown.cluster();
-    let (chain, me, file) = (cluster.chains().count() as u32, me(), quoted(file));
-    say!("Chain {chain} is in {file}. It has no keys yet.\n{}", spread(told));
-    plan::copies(cluster).iter().for_each(|note| say!("note: {note}"));
+    let chain = grown.chains().count() as u32;
+    say!("Chain {chain} is in {}. It has no keys yet.\n{}", quoted(file), spread(told));
+    plan::copies(grown.cluster()).iter().for_each(|note| say!("note: {note}"));
+    say_next_steps(file, &grown, chain, is_local);
+    Ok(())
+}
+
+/// Finds the added chain whose nodes have just these addresses, as after an interrupted command.
+fn chain_at(file: &ClusterFile, addresses: &[Addresses]) -> Option<u32> {
+    let has_them = |chain: &u32| {
+        let own = file.nodes_of(*chain).map(|node| file.tuning().addresses(node));
+        own.eq(addresses.iter().cloned())
+    };
+    file.chains().filter(|chain| *chain > 1).find(has_them)
+}
+
+fn say_next_steps(path: &Path, grown: &ClusterFile, chain: u32, is_local: bool) {
+    let me = me();
+    let file = quoted(path);
     let elsewhere =
         ", each with a copy of this file and of cluster.key. They wait until all nodes run";
     let needs = if is_local { "" } else { elsewhere };
     say!("1. Start its nodes{needs}:");
-    for node in cluster.nodes_of(chain) {
+    for node in grown.nodes_of(chain) {
         let start = format!("{me} node --config {file} --id {}", node.id);
         if is_local {
             say!("   {start}");
@@ -116,7 +137,6 @@ fn add(args: &AddArgs) -> Result<(), String> {
         }
     }
     say!("2. Move keys: {me} chains move --to {chain} --prefix PREFIX --check --config {file}");
-    Ok(())
 }
 
 /// Refuses the ports of a machine on which a node has them already.

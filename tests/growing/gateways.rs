@@ -37,6 +37,20 @@ fn chains_that_never_ran_change_no_answer_and_are_removed() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn an_interrupted_addition_of_a_chain_is_completed_by_repeating_it() {
+    let cluster = Cluster::start(1);
+    cluster.until_newest_level();
+    let before = std::fs::read_to_string(cluster.file()).unwrap();
+    let add = "chains add --host 127.0.0.2";
+    assert!(cluster.operate(add).unwrap().contains("Chain 2 is in"));
+    chainring::config::write(&cluster.file(), &before).unwrap();
+    let said = cluster.operate(add).unwrap();
+    assert!(said.contains("Chain 2 has these nodes") && said.contains("--id 2 --init"), "{said}");
+    assert_eq!(std::fs::read_to_string(cluster.file()).unwrap().matches("[[node]]").count(), 2);
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_is_added_and_removed_twice_while_a_subscriber_listens() {
     let mut cluster = crate::any_node::with_long_deadline(Protocol::Chain, &["--nodes", "1"]);
     cluster.until_newest_level();
