@@ -197,7 +197,7 @@ fn wait(
 /// Starts the nodes that a command has added, and notes those that it has removed.
 fn follow_up(site: &Site<'_>, command: &mut Command) {
     let is_done = command.code == Some(0);
-    // An interrupted `chains add` cannot be repeated, so the operator looks at the file.
+    // An earlier release refuses to repeat `chains add`, so the operator looks at the file.
     if command.is("chains add") || is_done && (command.is("join") || command.is("replace")) {
         command.added = install_added(site, command.host, command.is("chains add"));
     }

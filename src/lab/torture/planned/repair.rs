@@ -22,13 +22,14 @@ const AGAIN: Duration = Duration::from_secs(1);
 const RESTART: Duration = Duration::from_secs(5);
 
 /// The commands that the manual says to run again if they are interrupted.
-const REPEATED: [&str; 9] = [
+const REPEATED: [&str; 10] = [
     "join",
     "leave",
     "coordinators",
     "replace",
     "forget",
     "recover",
+    "chains add",
     "chains move",
     "chains remove",
     "move",

@@ -84,6 +84,13 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
         };
         record.faults.iter().any(|fault| fault.span.overlaps(span) && strikes(&fault.target))
     };
+    // A recovered chain also waits for an added one whose nodes could not be installed.
+    let before = || record.commands.iter().filter(|it| it.span.began <= span.ended);
+    if before().any(|it| it.is("recover"))
+        && before().any(|it| it.is("chains add") && it.added.is_none() && !record.is_refused(it))
+    {
+        return false;
+    }
     let listed = record.nodes.values().filter(|node| node.listed.overlaps(span));
     let chains = BTreeSet::from_iter(listed.map(|node| node.chain));
     let views = chains.iter().map(|chain| record.views_during(*chain, span));
