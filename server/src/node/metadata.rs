@@ -109,8 +109,8 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
                 let mut orders = current.next_steps(id, actor.observed()).orders;
                 // Before this node's last restart, an operator may have given the voters up and
                 // brought it back.
-                let may_leave =
-                    shared.reaches_voters() && host.silences.is_sure_of(&current.voters.nodes);
+                let may_leave = current.reaches_voters(actor.observed())
+                    && host.silences.is_sure_of(&current.voters.nodes);
                 orders.retain(|order| *order != Order::Belong(false) || may_leave);
                 orders.into_iter().for_each(|order| node.carry_out(order));
             }
