@@ -96,7 +96,7 @@ fn add(args: &AddArgs) -> Result<(), String> {
     };
     let tuning = change.file.tuning();
     addresses.iter_mut().try_for_each(|it| zones::fit(it, None, (&change.file, tuning)))?;
-    if let Some(chain) = chain_at(&change.file, &addresses) {
+    if let Some(chain) = unstarted_chain(&change, &addresses, coordinators) {
         say!("Chain {chain} has these nodes already, and is in {}.", quoted(file));
         say_next_steps(file, &change.file, chain, is_local);
         return Ok(());
@@ -111,13 +111,23 @@ fn add(args: &AddArgs) -> Result<(), String> {
     Ok(())
 }
 
-/// Finds the added chain whose nodes have just these addresses, as after an interrupted command.
-fn chain_at(file: &ClusterFile, addresses: &[Addresses]) -> Option<u32> {
-    let has_them = |chain: &u32| {
+/// Finds the chain that an interrupted run of the same command has added. None of its nodes runs,
+/// and it has no keys.
+fn unstarted_chain(
+    change: &Change<'_>,
+    addresses: &[Addresses],
+    coordinators: usize,
+) -> Option<u32> {
+    let file = &change.file;
+    let is_same = |chain: &u32| {
         let own = file.nodes_of(*chain).map(|node| file.tuning().addresses(node));
-        own.eq(addresses.iter().cloned())
+        own.eq(addresses.iter().cloned()) && file.coordinators(*chain).len() == coordinators
     };
-    file.chains().filter(|chain| *chain > 1).find(has_them)
+    let chain = file.chains().skip(file.first_chains() as usize).find(is_same)?;
+    let runs = file.nodes_of(chain).any(|node| change.known.answers(node.id));
+    let lacks_keys =
+        || chains::status(file).is_ok_and(|(_, it)| !it.map.active().contains(&(chain - 1)));
+    (!runs && lacks_keys()).then_some(chain)
 }
 
 fn say_next_steps(path: &Path, grown: &ClusterFile, chain: u32, is_local: bool) {

@@ -45,6 +45,8 @@ fn an_interrupted_addition_of_a_chain_is_completed_by_repeating_it() {
     assert!(cluster.operate(add).unwrap().contains("Chain 2 is in"));
     chainring::config::write(&cluster.file(), &before).unwrap();
     let said = cluster.operate(add).unwrap();
+    let other = cluster.operate(&format!("{add} --host 127.0.0.3"));
+    assert!(other.unwrap_err().contains("node 2 has the address"));
     assert!(said.contains("Chain 2 has these nodes") && said.contains("--id 2 --init"), "{said}");
     assert_eq!(std::fs::read_to_string(cluster.file()).unwrap().matches("[[node]]").count(), 2);
 }
