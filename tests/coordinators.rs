@@ -260,7 +260,6 @@ fn a_chain_is_recovered_from_one_member() {
     serves_all(&cluster);
 }
 
-/// Each key has three replicas among five nodes, so every key has one on a surviving disk.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_is_not_recovered_from_a_node_that_has_left() {
@@ -272,6 +271,7 @@ fn a_ring_is_not_recovered_from_a_node_that_has_left() {
     eventually("it is refused", || refusal().contains("no member of the ring answers"));
 }
 
+/// Each key has three replicas among five nodes, so every key has one on a surviving disk.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_ring_is_recovered_from_the_surviving_disks() {

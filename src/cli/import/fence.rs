@@ -11,7 +11,7 @@
 use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::failure::{Cause, Failure};
 use crate::cli::common::{pages, way};
-use chainring::config::NodeConfig;
+use chainring::config::{Addresses, NodeConfig};
 use chainring::internal::ClusterFile;
 use chainring_client::Connection;
 use redis::RedisResult;
@@ -193,7 +193,8 @@ fn await_node(cluster: &ClusterFile, node: &NodeConfig, begun: Option<u64>) -> R
 /// that hangs.
 fn has_no_process(cluster: &ClusterFile, node: &NodeConfig) -> bool {
     let is_refusal = |error| Failure::of(cluster, node, &error).cause == Cause::NotListening;
-    cluster.tuning().addresses(node).resp_listen.is_none()
+    let Addresses { resp, resp_listen, .. } = cluster.tuning().addresses(node);
+    resp_listen.is_none_or(|listen| resp.socket() == Some(listen))
         && way::connect(cluster, node, PATIENCE).is_ok_and(|it| it.is_err_and(is_refusal))
 }
 
