@@ -76,6 +76,20 @@ fn is_sound(record: &Record, node: &Node, span: Span) -> bool {
         && !record.faults.iter().any(|it| targets.contains(&it.target) && it.span.overlaps(span))
 }
 
+/// Returns whether a chain was recovered while an added one, for which it waits, lacked a node.
+fn awaits_missing_chain(record: &Record, span: Span) -> bool {
+    let taken = |name: &'static str| {
+        let before = record.commands.iter().filter(|it| it.span.began <= span.ended);
+        before.filter(move |it| it.is(name) && !record.is_refused(it))
+    };
+    let had_node = |ip: &String| {
+        let mut earlier = record.nodes.values().filter(|node| node.listed.began <= span.began);
+        earlier.any(|node| node.host.ip().to_string() == *ip)
+    };
+    let mut options = taken("chains add").flat_map(|it| it.words.windows(2));
+    taken("recover").next().is_some() && options.any(|it| it[0] == "--host" && !had_node(&it[1]))
+}
+
 fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> bool {
     let has_fault = |one: Host, other: Host| {
         let strikes = |target: &Target| match target {
@@ -84,11 +98,7 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
         };
         record.faults.iter().any(|fault| fault.span.overlaps(span) && strikes(&fault.target))
     };
-    // A recovered chain also waits for an added one whose nodes could not be installed.
-    let before = || record.commands.iter().filter(|it| it.span.began <= span.ended);
-    if before().any(|it| it.is("recover"))
-        && before().any(|it| it.is("chains add") && it.added.is_none() && !record.is_refused(it))
-    {
+    if awaits_missing_chain(record, span) {
         return false;
     }
     let listed = record.nodes.values().filter(|node| node.listed.overlaps(span));
