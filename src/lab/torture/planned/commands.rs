@@ -101,13 +101,16 @@ pub fn without_majority(site: &Site<'_>) -> Vec<u32> {
 }
 
 /// Returns whether a node runs that has been a member of a chain, and so has had all its data. A
-/// ring's node drops its keys when it leaves.
+/// learner has begun to overwrite that, and a ring's node drops its keys when it leaves.
 fn has_copy(site: &Site<'_>, chain: u32) -> bool {
     let running = site.running();
     let record = site.record();
     let count = if record.is_ring { 1 } else { usize::MAX };
     let views = || record.views.get(&chain).into_iter().flatten().rev().take(count);
-    let was_member = |id: &u32| views().any(|(_, view)| view.members.contains(id));
+    let was_member = |id: &u32| {
+        let mut recent = views().take_while(|(_, view)| view.learner != Some(*id));
+        recent.any(|(_, view)| view.members.contains(id))
+    };
     record.listed().any(|(id, node)| running.contains(&node.host) && was_member(&id))
 }
 

@@ -104,7 +104,8 @@ fn view(record: &Record, view: &Value, replica: &Value) -> Option<View> {
         None => view["allowed"].as_u64().or(replica["min_copies"].as_u64())? as usize,
     };
     let coordinators = nodes("coordinators").collect();
-    Some(View { epoch: view["epoch"].as_u64()?, members, coordinators, needed })
+    let learner = view.get("learner").filter(|it| !it.is_null()).map(node);
+    Some(View { epoch: view["epoch"].as_u64()?, members, learner, coordinators, needed })
 }
 
 /// Runs `status` with the file of each node in turn, until the run is over.

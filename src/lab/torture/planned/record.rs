@@ -153,6 +153,7 @@ pub struct View {
     pub epoch: u64,
     /// In a ring, the members before and after a change.
     pub members: BTreeSet<u32>,
+    pub learner: Option<u32>,
     pub coordinators: Vec<u32>,
     /// How many of the members every write can do with.
     pub needed: usize,
