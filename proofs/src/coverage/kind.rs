@@ -82,6 +82,8 @@ impl<S: Store<chain::Key, chain::Row>, M: Mechanisms> Classified for chain::Acto
             },
             (Message::Update(update), _) if update.entry.op.is_plain() => "Update of an operation",
             (Message::Invoke(invoke), _) => return invocation(&invoke.op),
+            // A gateway has one handler for both messages, and nodes rarely get this one first.
+            (Message::Redirect(_), chain::ActorState::Gateway(_)) => "Install",
             // A node's head gets `Committed` as `Durable`.
             (Message::Durable(_) | Message::Committed(_), chain::ActorState::Replica(replica)) => {
                 return decoded(&msg.clone().heard_by(dst, &replica.view));
