@@ -9,8 +9,6 @@
 //! the exit code is then 1. On a ring, each key keeps the write with the highest ballot, also among
 //! the copies of an unfinished rebalancing.
 
-mod older;
-
 use crate::cli::common::Where;
 use crate::cli::common::chains::{self, OLD_PLACEMENT, Refusal, command};
 use crate::cli::common::members::UNTIL_SILENT;
@@ -285,7 +283,6 @@ fn successors(group: &Group<'_>) -> Vec<u32> {
 /// Imposes the new coordinators, and waits until they know it.
 fn impose(mut group: Group<'_>) -> Result<Group<'_>, String> {
     let (wanted, epoch) = (group.actors(&successors(&group)), group.epoch);
-    let held = older::hold_back(&group)?;
     let start = Instant::now();
     while !group.has(&wanted) {
         // Repeating the order is safe: from one epoch, every node derives the same view.
@@ -302,7 +299,6 @@ fn impose(mut group: Group<'_>) -> Result<Group<'_>, String> {
         std::thread::sleep(AGAIN);
         group = Group::look(group.cluster, group.chain)?;
     }
-    older::release(group.cluster, group.chain, &held)?;
     Ok(group)
 }
 
