@@ -191,8 +191,7 @@ pub fn add_chain(
 
 /// Returns the host of `udp` with the client port that all nodes use, if it is free there.
 fn usual_resp(cluster: &ClusterFile, udp: &Address) -> Option<Address> {
-    let others: Vec<_> =
-        cluster.nodes.iter().map(|node| cluster.tuning().addresses(node).resp).collect();
+    let others: Vec<_> = cluster.nodes.iter().map(|node| cluster.resp(node)).collect();
     let resp = udp.clone().with_port(others.first()?.port());
     let is_usual = others.iter().all(|other| other.port() == resp.port() && *other != resp);
     (is_usual && TcpListener::bind(resp.resolve().ok()?[0]).is_ok()).then_some(resp)

@@ -15,6 +15,11 @@ const AGAIN: Duration = Duration::from_millis(100);
 /// How long one node is asked for the standing. It may have been cut off.
 const TURN: Duration = Duration::from_secs(10);
 
+/// Draws the id of an operation or a restore. It fits a signed integer of RESP.
+pub fn new_id() -> u64 {
+    fastrand::u64(..1 << 63)
+}
+
 /// An operation with a random id, which may be sent any number of times.
 pub struct Submission<'a> {
     cluster: &'a ClusterFile,
@@ -60,7 +65,7 @@ impl Untaken {
 impl<'a> Submission<'a> {
     /// Prepares `CHAINRING <name> <id> <arguments>`.
     pub fn new(cluster: &'a ClusterFile, name: &str, arguments: &[String]) -> Self {
-        let id = fastrand::u64(..1 << 63);
+        let id = new_id();
         let begin = command(name).arg(id).arg(arguments).take();
         Submission { cluster, id, begin, may_be_pending: false }
     }

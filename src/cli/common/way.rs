@@ -32,7 +32,7 @@ pub fn connect(
     for other in &all[1..] {
         if connected.as_ref().is_err_and(RedisError::is_io_error) {
             match chainring_client::connect_by(&way, *other, patience) {
-                // Any other failure shows that something may listen there.
+                // The first error stands, unless a timeout or a reply shows a process here.
                 Err(error) if error.is_io_error() && !error.is_timeout() => {}
                 further => connected = further,
             }

@@ -10,6 +10,7 @@
 
 use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::failure::{Cause, Failure};
+use crate::cli::common::operations::new_id;
 use crate::cli::common::{pages, way};
 use chainring::config::{Addresses, NodeConfig};
 use chainring::internal::ClusterFile;
@@ -53,10 +54,6 @@ struct Entry {
 
 fn has_code(refusal: &Refusal, wanted: &str) -> bool {
     matches!(refusal, Refusal::Error(code, _) if code == wanted)
-}
-
-fn new_id() -> u64 {
-    fastrand::u64(..1 << 63)
 }
 
 /// Chooses one of all nodes' refusals: one with this code, or else any other than silence.
