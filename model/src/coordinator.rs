@@ -127,6 +127,8 @@
 //!   with the lower id rejoins, and the other waits.
 //! - **A needed member does not wait.** A coordinator that hears fewer members than `min-copies`
 //!   sends no notices.
+//! - **A learner needs a source.** A coordinator that has heard no member since it started proposes
+//!   no learner. If the members are lost, that node's data is the only copy left.
 //!
 //! These rules affect only proposals, never votes: a vote for a view that the others refuse could
 //! not be withdrawn (see *Copies*).

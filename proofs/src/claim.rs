@@ -35,15 +35,19 @@ pub(crate) mod of_batches {
     ];
 }
 
+/// The name of a property of coordinators that is no [`Claim`] variant.
+pub(crate) const SOURCE_HEARD: &str = "a learner has a source";
+
 // Names of the ring's properties that are no `Claim` variants.
 pub(crate) const ANNOTATIONS_KEPT: &str = "annotations are kept";
 pub(crate) const LISTED_IS_CHOSEN: &str = "listed is chosen";
 pub(crate) const PURGED_IS_CHOSEN: &str = "purged is chosen";
 
 /// The names and descriptions of the protocols' other properties.
-const OTHERS: [(&str, &str); 5] = [
+const OTHERS: [(&str, &str); 6] = [
     (REFINES, "Each step of an actor maps to allowed steps of its specification, or to none."),
     (PERSIST_THEN_SEND, "A message waits for its sender's disk, unless it is a listed exception."),
+    (SOURCE_HEARD, "No node becomes a learner until a coordinator has heard a member."),
     (ANNOTATIONS_KEPT, "A value keeps its expiry time, name and write time wherever it is copied."),
     (LISTED_IS_CHOSEN, "Every higher ballot builds on a value that a quorum would list."),
     (PURGED_IS_CHOSEN, "Every ballot above a purged tombstone builds on the delete."),

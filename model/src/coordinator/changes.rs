@@ -87,11 +87,22 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         let mut of_members = state.reports.clone();
         of_members.retain(|_, report| V::requested(report).is_none());
         let usual = view.next_keeping(copies, &state.suspects, &of_members);
+        let usual = usual.filter(|next| !self.lacks_source(state, next));
         view.next_spread(usual, &self.zones, &of_members).or_else(|| {
             let requests = state.reports.values().filter_map(V::requested);
             let mut current = requests.filter(|(epoch, _)| *epoch == view.epoch());
             current.find_map(|(_, wanted)| changed(view, wanted))
         })
+    }
+
+    /// Returns whether `next` names a new learner, although all members may have been lost before
+    /// this coordinator started. The learner would delete what may be the last copy.
+    fn lacks_source(&self, state: &StateOf<V, S>, next: &V) -> bool {
+        let (members, leased) = (state.decided.members(), state.decided.leased());
+        let is_new = |id: &Id| !members.contains(id) && !next.leased().contains(id);
+        next.watched().iter().any(is_new)
+            && !leased.iter().any(|member| state.heard.contains_key(member))
+            && self.keeps(Rule::SourceHeard)
     }
 
     /// Returns whether `next` may follow `view`, as a change of either members or coordinators.

@@ -48,8 +48,11 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         } else {
             self.trust(state);
         }
-        if was_suspected && self.desired_view(state).is_some() {
-            // Propose any change that the suspicion has held up.
+        // Propose any change that the member's silence has held up. A ballot may have backed off
+        // only because the coordinator on the member's node was down too.
+        let is_open = state.proposal.is_some() || state.accepted.is_some();
+        let was_silent = was_suspected || before.is_none();
+        if was_silent && self.desired_view(state).is_some() || was_suspected && is_open {
             out.set_timer(Timer::Drive, self.timeouts.drive.clone());
         }
         out.set_timer(

@@ -173,6 +173,7 @@ fn a_learner_that_keeps_failing_waits_longer_each_time() {
     let coordinator = Coordinator::new(Vec::new(), timeouts);
     let mut state = started(&coordinator, this, Chain::new(1, vec![member]).decided_by(vec![this]));
     let out = &mut Out::new();
+    coordinator.receive(this, &mut state, member, heartbeat(0, 1), out);
     let mut reports_until_named = |state: &mut Cow<'_, StateOf<Chain, _>>| {
         let named = |state: &StateOf<Chain, _>| state.decided.learner() == Some(newcomer);
         let mut reports = 0;

@@ -693,4 +693,6 @@ rules! {
     NeededJoins,
     /// A tail commits more slowly than its learner catches up.
     WritesPaced,
+    /// A coordinator proposes a learner only once it has heard a member, which can give it data.
+    SourceHeard = "a learner is named before a member is heard",
 }

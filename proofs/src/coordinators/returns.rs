@@ -4,7 +4,8 @@
 //! The removed node's repeated join requests reach coordinators 0 and 1. Coordinator 2 has not yet
 //! learned of the removal. It reports the member as unresponsive at most twice, and may crash
 //! permanently at any moment. Coordinator 0 may suspect the member that shares a node with
-//! coordinator 2, and learns through coordinator 1 that this node is alive.
+//! coordinator 2, and learns through coordinator 1 that this node is alive. Coordinator 0 has
+//! heard no member at first, and may get one heartbeat of that member at any time.
 
 use super::invariants::of_coordinators;
 use super::setup::Setup;
@@ -14,11 +15,11 @@ use crate::checker::liveness::{Deed, DeedOf, Fair};
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::state::System;
-use crate::claim::Claim;
+use crate::claim::{Claim, SOURCE_HEARD};
 use crate::history::Decisions;
 use chainring_model::Without;
 use chainring_model::chain::{Report, View};
-use chainring_model::coordinator::msg::Install;
+use chainring_model::coordinator::msg::{Heartbeat, Install};
 use chainring_model::coordinator::{Msg, Timer};
 use stateright::Property;
 use stateright::actor::{ActorModelAction, Envelope, Id};
@@ -43,10 +44,14 @@ impl Setup {
         let join = |dst| Envelope { src: self.suspect(0), dst, msg: Msg::Report(Report::Join) };
         let install = Msg::Install(Install { view: self.known_to(0) });
         let install = Envelope { src: first, dst: last, msg: install };
-        let model = model.crashes(1, [last]).in_flight([join(first), join(second), install]);
+        let heartbeat = Msg::Heartbeat(Heartbeat { boot: 1, n: 1, epoch: self.known_to(0).epoch });
+        let heartbeat = Envelope { src: self.suspect(1), dst: first, msg: heartbeat };
+        let model = model.in_flight([join(first), join(second), install, heartbeat]);
+        let model = model.crashes(1, [last]);
         let model = model.scope(move |system, action| this.is_in_rejoin_scope(system, action));
         let properties = [
             missed_wait(),
+            source_heard(),
             Property::sometimes("a report is passed over", |_, state: &State| {
                 states(state).any(|it| it.unheard.values().any(|(_, passed)| *passed > 0))
             }),
@@ -115,5 +120,13 @@ fn missed_wait() -> Property<CoordinatorsModel> {
             let mut waiting = state.unheard.iter().filter(|(_, (by, _))| *by != id);
             waiting.all(|(node, _)| !state.reports.contains_key(node))
         })
+    })
+}
+
+/// Checks that no view has a learner until its only proposer has heard a member.
+fn source_heard() -> Property<CoordinatorsModel> {
+    Property::always(SOURCE_HEARD, |_, state: &State| {
+        states(state).any(|it| !it.heard.is_empty())
+            || states(state).all(|it| it.decided.learner.is_none())
     })
 }

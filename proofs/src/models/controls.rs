@@ -1,6 +1,7 @@
 //! For each rule of the protocols, the model and the property that catch its mutant.
 
 use crate::claim::Claim::*;
+use crate::claim::SOURCE_HEARD;
 use crate::claim::of_batches::*;
 use crate::ring::mutants as schedules;
 use chainring_model::internal::Rule;
@@ -179,6 +180,7 @@ controls! {
     DecidedAnswers => "coordinators", OneView;
     ViewsByMajority => "coordinators", OneView;
     MissedWait => "coordinators-return", MissedWait;
+    SourceHeard => "coordinators-return", SOURCE_HEARD;
     VoteSynced => "sync-votes", OneView;
     StandbyAbstains => "change-removed", OneView;
     ChangeEndsGrants => "change-leases", LeasesEnd;

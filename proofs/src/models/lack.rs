@@ -4,6 +4,7 @@ use crate::chain::access::ChainModel;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::state::Internable;
+use crate::coordinators::world::CoordinatorsModel;
 use crate::history::Recorder;
 use crate::ring::actor::{Model as RingModel, NodeActor};
 use crate::witness::world::Node;
@@ -56,6 +57,11 @@ pub(super) fn break_in_chain(model: ChainModel, rule: Rule) -> ChainModel {
             *replica = replica.clone().executing(machine);
         }
     })
+}
+
+/// Turns a model of coordinators into the mutant that breaks `rule`.
+pub(super) fn break_in_coordinators(model: CoordinatorsModel, rule: Rule) -> CoordinatorsModel {
+    model.each_actor(|actor| *actor = actor.clone().keeping(Some(rule).into()))
 }
 
 /// Turns a model of the rollback detectors into the mutant that breaks `rule`.

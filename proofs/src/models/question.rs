@@ -101,7 +101,8 @@ impl ActorSystem {
             Config::Coordinators(config) => {
                 let owned = config.clone();
                 let finished = move |_: &_, state: &_| owned.is_finished(state);
-                question.ask(|| model_of!(config), finished)
+                let model = || lack::apply(lacks, model_of!(config), lack::break_in_coordinators);
+                question.ask(model, finished)
             }
             Config::Membership(config) => {
                 let finished = |_: &_, state: &_| membership::agree(state);

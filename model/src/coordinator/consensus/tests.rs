@@ -96,6 +96,7 @@ fn an_acceptor_that_hears_of_no_decision_proposes_its_vote() {
 #[test]
 fn a_further_change_does_not_interrupt_a_ballot() {
     for mut this in [proposer(), voter()] {
+        grants(&mut this, HEAD, 1);
         this.cancel(&Timer::Drive);
         assert_eq!(this.hears(NEWCOMER, JOIN), []);
         assert!(drives(&this));
@@ -163,6 +164,7 @@ fn a_proposer_that_takes_up_a_vote_ends_grants_and_keeps_its_copies() {
     for (copies, votes) in [(2, true), (3, false)] {
         let mut this = coordinator(0, &ALL);
         this.actor = this.actor.copies(copies);
+        grants(&mut this, HEAD, 1);
         this.hears(NEWCOMER, JOIN);
         this.fires(Timer::Drive);
         let sent = this.hears(1, promise(2, ballot(2, 0), Some((ballot(1, 1), without_tail()))));

@@ -28,10 +28,30 @@ fn missing_the_tail() -> One {
 #[test]
 fn a_later_coordinator_leaves_a_report_to_the_first_one_for_a_while() {
     let mut this = coordinator(1, &ALL);
+    grants(&mut this, HEAD, 1);
     assert!(this.ignores(HEAD, Msg::Report(Report::Silent { epoch: 0 })), "it is out of date");
     assert_eq!(this.hears(NEWCOMER, JOIN), []);
     assert!(drives(&this));
     assert!(this.ignores(NEWCOMER, JOIN), "a repeated report does not put the proposal off");
+}
+
+#[test]
+fn a_learner_is_proposed_only_once_a_member_is_heard() {
+    let mut this = coordinator(0, &ALL);
+    assert_eq!(this.hears(NEWCOMER, JOIN), []);
+    assert_eq!(this.timer(&Timer::Drive), None);
+    grants(&mut this, TAIL, 1);
+    assert_eq!(this.fires(Timer::Drive), to_others(prepare(ballot(1, 0), view(1, &ALL))));
+}
+
+#[test]
+fn a_ballot_that_has_backed_off_is_repeated_soon_when_a_suspect_returns() {
+    let mut this = coordinator(0, &ALL);
+    assert!(grants(&mut this, HEAD, 1) && grants(&mut this, TAIL, 1));
+    this.fires(suspect(TAIL));
+    (0..20).for_each(|_| drop(this.fires(Timer::Drive)));
+    assert!(grants(&mut this, HEAD, 2) && !drives(&this));
+    assert!(grants(&mut this, TAIL, 2) && drives(&this));
 }
 
 #[test]
@@ -96,6 +116,7 @@ fn a_coordinator_ignores_what_it_said_itself_before_a_crash() {
 #[test]
 fn a_wish_to_join_is_dropped_when_another_coordinator_misses_the_node() {
     let mut this = coordinator(1, &[HEAD]);
+    grants(&mut this, HEAD, 1);
     this.hears(TAIL, JOIN);
     this.hears(2, unheard(TAIL, 2, HEAD, 0));
     assert_eq!(this.fires(Timer::Drive), []);
