@@ -25,9 +25,9 @@ use std::time::{Duration, Instant};
 use verdict::State;
 
 pub use ask::{Answer, answering, ask_all, ask_each, order, probe, tell};
+pub use report::{Chain, Coordinator, NodeOfChain, Report};
 #[cfg(test)]
-pub use report::Replica;
-pub use report::{Chain, Coordinator, NodeOfChain, Report, Role};
+pub use report::{Replica, Role};
 pub use ring::{NodeOfRing, RingReport};
 
 /// The message for an actor that is in the view, but not in the cluster file.

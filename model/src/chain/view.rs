@@ -166,12 +166,18 @@ impl View {
     }
 
     /// Returns the view for an operator's request to re-bootstrap, if the only member is suspected.
-    /// Its learner has incomplete data, and is dropped.
+    /// Its learner is dropped. If the learner itself is to be the source, that is all: it could
+    /// otherwise still begin to delete its data. The operator then asks it again.
     fn rebootstrap(&self, suspects: &BTreeSet<Id>, reports: &BTreeMap<Id, Report>) -> Option<View> {
         let requested = |report| matches!(Reported::decode(report), Reported::Rebootstrap { .. });
         let (from, _) = reports.iter().find(|(_, report)| requested(*report))?;
-        let is_gone = self.chain.iter().all(|id| suspects.contains(id));
-        (is_gone && self.may_rebootstrap(*from)).then(|| self.rebootstrapped(*from))
+        if !self.chain.iter().all(|id| suspects.contains(id)) {
+            return None;
+        }
+        if self.learner() == Some(*from) {
+            return Some(self.without(&[*from].into()));
+        }
+        self.may_rebootstrap(*from).then(|| self.rebootstrapped(*from))
     }
 
     /// Returns whether the chain may be re-bootstrapped from this replica's data.
@@ -401,7 +407,9 @@ impl coordinator::View for View {
                     && self.chain.iter().any(|member| lost.contains(member))
                     && !self.chain.iter().all(|member| lost.contains(member))
             }
-            Reported::Rebootstrap { epoch } => epoch == self.epoch && self.may_rebootstrap(src),
+            Reported::Rebootstrap { epoch } => {
+                epoch == self.epoch && self.chain.len() == 1 && !self.chain.contains(&src)
+            }
             Reported::Leave | Reported::ChangeCoordinators { .. } => false,
         }
     }
@@ -421,7 +429,7 @@ pub(super) mod tests {
     }
 
     /// A re-bootstrap requires that the only member is suspected, and that the replica providing
-    /// the data is neither that member nor its learner.
+    /// the data is not that member. Its learner first has to be dropped.
     #[test]
     fn a_chain_begins_anew_by_an_operators_word() {
         let ids = |ids: &[usize]| ids.iter().copied().map(Id::from).collect::<BTreeSet<_>>();
@@ -434,23 +442,25 @@ pub(super) mod tests {
             (&[0], None, &[0], 0, None),
             (&[0, 1], None, &[0, 1], 2, None),
             (&[0], Some((1, 4)), &[0], 2, Some(begun.clone())),
-            (&[0], Some((2, 4)), &[0, 2], 2, None),
+            (&[0], Some((2, 4)), &[2], 2, Some(view(6, &[0], None))),
+            (&[0], Some((2, 4)), &[0], 2, Some(view(6, &[0], None))),
+            (&[0], Some((2, 4)), &[], 2, None),
         ] {
             let now = view(5, chain, learner);
             let next = now.next_keeping(2, &ids(suspects), &requested(from, 5));
             assert_eq!(next, wished, "{chain:?} {learner:?} {suspects:?} {from}");
             if let Some(next) = next {
-                assert!(now.permits(&next) && now.keeps(&next, 2) && now.abandons(&next));
-                assert!(
-                    next.has_copies(2)
-                        && now.heeds(Id::from(from), &requested(from, 5)[&Id::from(from)])
-                );
+                assert!(now.permits(&next) && now.keeps(&next, 2));
+                assert_eq!([now.abandons(&next), next.has_copies(2)], [next == begun; 2]);
+                assert!(now.heeds(Id::from(from), &Report::BeginAnew { epoch: 5 }));
             }
             let report = Report::BeginAnew { epoch: 4 };
             assert!(!now.heeds(Id::from(2), &report), "of an older epoch");
         }
         let grown = View { learner: Some((Id::from(3), 6)), ..begun.clone() }.appended(Id::from(3));
         assert_eq!(grown.allowed, Some(2));
+        assert!(!view(5, &[0], None).heeds(Id::from(0), &Report::BeginAnew { epoch: 5 }));
+        assert!(!view(5, &[0], Some((2, 4))).permits(&begun));
         let forged = View { allowed: Some(1), ..begun };
         assert!(!view(5, &[0], None).permits(&forged));
     }

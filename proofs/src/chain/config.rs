@@ -548,7 +548,7 @@ impl Config {
         if !self.given_up.is_empty() {
             all.extend(self.force_remove_requests());
         }
-        all.extend(self.anew.then(|| self.rebootstrap_request()));
+        all.extend(self.anew.then(|| self.rebootstrap_requests()).into_iter().flatten());
         all.extend(self.behind.then(|| self.late_view()));
         all.extend(self.voted.then(|| self.late_grants_and_promise()).into_iter().flatten());
         all.extend(self.granted.then(|| self.late_grant()));
@@ -607,10 +607,12 @@ impl Config {
         Envelope { src, dst, msg: Message::Views(coordinator::Msg::Prepare(prepare)) }
     }
 
-    /// Returns the operator's re-bootstrap request to the joiner.
-    fn rebootstrap_request(&self) -> Envelope<Message> {
+    /// Returns the operator's re-bootstrap request to the joiner. A learner is asked twice.
+    fn rebootstrap_requests(&self) -> impl Iterator<Item = Envelope<Message>> {
         let src = Id::from(self.all_replicas() + self.clients.len());
-        Envelope { src, dst: Id::from(self.replicas), msg: Message::Rebootstrap(FIRST_EPOCH) }
+        let dst = Id::from(self.replicas);
+        let epochs = FIRST_EPOCH..=FIRST_EPOCH + u64::from(self.taught);
+        epochs.map(move |epoch| Envelope { src, dst, msg: Message::Rebootstrap(epoch) })
     }
 
     /// Returns the delayed update for [`Config::late`], and the head's `Durable` for it.

@@ -967,6 +967,19 @@ fn begins_anew() -> Vec<Named> {
             .reached([VoteWaits]),
         ),
         entry(
+            "learner-anew",
+            "a chain begins anew from the learner of its lost member, unless that learner has \
+             begun to overwrite its old disk",
+            Config::new(1, [Client::new([Op::Get, Op::Get]).on(0, "y")])
+                .anew()
+                .stored(Stored::Away(Since::Some))
+                .teaching(8)
+                .retaining(8)
+                .views(1, 2)
+                .suspects([0])
+                .reached([ReadFound, BegunAnew, BeginsAnew]),
+        ),
+        entry(
             "return-anew",
             "a chain begins anew from an old disk, and the member that was lost returns with its \
              own",

@@ -8,7 +8,7 @@ use super::{AGAIN, PATIENCE, ReformArgs, confirmed};
 use crate::cli::common::chains::OLD_PLACEMENT;
 use crate::cli::common::plural::count;
 use crate::cli::me;
-use crate::cli::status::{self, Chain, NodeOfChain, Role};
+use crate::cli::status::{self, Chain, NodeOfChain};
 use chainring::internal::ClusterFile;
 use chainring_model::chain::encoding::REBOOTSTRAPPED;
 use std::process::ExitCode;
@@ -59,6 +59,7 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
     }
     let start = Instant::now();
     let mut refused = None;
+    let mut epoch = *epoch;
     while start.elapsed() < PATIENCE {
         refused = status::order(cluster, of_node, &["BEGINANEW", &epoch.to_string()]).err();
         std::thread::sleep(AGAIN);
@@ -76,12 +77,16 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
             );
             return Ok(ExitCode::SUCCESS);
         }
-        if now.epoch != *epoch {
-            return Err(format!(
-                "chain {chain} moved to epoch {}: check `{} status` before you try again",
-                now.epoch,
-                me()
-            ));
+        if now.epoch != epoch {
+            // The coordinators first drop the node, if it is the lost member's learner.
+            if judge(&now, node) != Ok(Anew { epoch: now.epoch, ..anew }) {
+                return Err(format!(
+                    "chain {chain} moved to epoch {}: check `{} status` before you try again",
+                    now.epoch,
+                    me()
+                ));
+            }
+            epoch = now.epoch;
         }
     }
     let refused = refused.map(|why| format!(" (node {from} said: {why})")).unwrap_or_default();
@@ -114,14 +119,13 @@ fn judge(chain: &Chain, from: u32) -> Result<Anew, String> {
         let why = own.unreachable.as_deref().unwrap_or("it does not answer");
         return Err(format!("node {from} cannot be asked: {why}"));
     };
-    if own.role == Role::Learner || !replica.whole {
+    if !replica.whole {
         return Err(format!(
             "node {from} has begun a state transfer from node {lost} and not finished it, so it \
              has no complete data: choose another node"
         ));
     }
-    let newer = chain.nodes.iter().filter(|place| place.role != Role::Learner);
-    let newer = newer.filter(|place| {
+    let newer = chain.nodes.iter().filter(|place| {
         let other = place.replica.as_ref().filter(|other| other.whole);
         other.is_some_and(|other| other.committed > replica.committed)
     });
@@ -143,7 +147,7 @@ fn judge(chain: &Chain, from: u32) -> Result<Anew, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::status::Replica;
+    use crate::cli::status::{Replica, Role};
 
     #[test]
     fn a_chain_begins_anew_only_where_nothing_else_is_left() {
@@ -162,7 +166,7 @@ mod tests {
                 keys: 3,
                 learning: None,
                 learned: None,
-                whole: node != 5,
+                whole: ![2, 5].contains(&node),
                 wants_to_join: true,
                 unheard_by: Vec::new(),
             }),
@@ -186,7 +190,11 @@ mod tests {
         };
         let anew = judge(&alone(None, Some(30)), 3).expect("node 1 is lost");
         assert_eq!((anew.lost, anew.from, anew.committed), (1, 3, 40));
+        let mut waiting = alone(None, None);
+        waiting.nodes[1] = place(6, Role::Learner, Some(45));
+        assert_eq!(judge(&waiting, 6).map(|it| it.committed), Ok(45));
         for (chain, from, why) in [
+            (waiting, 3, "node 6 has newer data"),
             (alone(Some(50), None), 3, "node 1 answers"),
             (alone(None, None), 2, "has begun a state transfer"),
             (alone(None, None), 4, "cannot be asked: gone"),

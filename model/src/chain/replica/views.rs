@@ -44,7 +44,7 @@ const INDEX_BITS: u32 = 40;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Forwards an operator's re-bootstrap request to the coordinators, provided that this replica
-    /// is outside the view, has complete data, and is at the epoch that the operator saw.
+    /// is no member, has complete data, and is at the epoch that the operator saw.
     pub(super) fn on_rebootstrap(
         &self,
         id: Id,
@@ -52,8 +52,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         epoch: u64,
         out: &mut Out<Actor<S, M>>,
     ) {
-        let is_in_view = state.view.chain.contains(&id) || state.view.learner() == Some(id);
-        if epoch != state.view.epoch || is_in_view || !state.is_whole() {
+        if epoch != state.view.epoch || state.view.chain.contains(&id) || !state.is_whole() {
             return;
         }
         let report = Message::Views(coordinator::Msg::Report(Report::BeginAnew { epoch }));

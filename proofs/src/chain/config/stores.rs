@@ -14,8 +14,12 @@ impl Config {
     pub(in crate::chain) fn history(&self) -> History {
         let mut history = History::default();
         if self.anew {
-            // The joiner's committed and logged values, which a re-bootstrap may expose.
-            history = history.or_anew("x", "9").or_anew("y", "7").or_anew("z", "8");
+            // The joiner's committed values, which a re-bootstrap may expose.
+            history = history.or_anew("y", "7").or_anew("z", "8");
+        }
+        if self.anew && !self.taught {
+            // It may also expose a logged value, but a learner has dropped those.
+            history = history.or_anew("x", "9");
         }
         let history = match self.stored {
             Stored::Nothing | Stored::Lost | Stored::Lanes => history,

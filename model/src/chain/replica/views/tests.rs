@@ -69,7 +69,8 @@ fn an_operators_word_is_passed_on_from_a_whole_copy_alone() {
         (1, Some(Cursor::After(None)), 6, false),
         (1, Some(Cursor::Resuming), 6, true),
         (0, None, 6, false),
-        (2, None, 6, false),
+        (2, Some(Cursor::Resuming), 6, true),
+        (2, Some(Cursor::After(None)), 6, false),
     ] {
         let rows = place.clone().map(learning);
         let mut asked = started(replica(), own, view(6, &[0], Some((2, 6))), rows);

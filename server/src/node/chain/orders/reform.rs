@@ -79,11 +79,6 @@ pub(crate) fn rebootstrap(node: &Context<ChainProtocol>, epoch: u64) -> Result<(
                 .to_string(),
         );
     }
-    if view.learner() == Some(replica) {
-        return Err("this node is in the middle of a state transfer, so it has no complete data: \
-            choose another node"
-            .to_string());
-    }
     let committed = actor.status().committed;
     warn!(
         epoch,
