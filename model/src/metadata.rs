@@ -167,6 +167,8 @@ pub struct Observed {
     pub coordinators: Voters,
     /// The nodes that do not answer.
     pub silent: BTreeSet<Id>,
+    /// The other nodes that it has not heard yet, and that have not had the time to answer.
+    pub awaited: BTreeSet<Id>,
     /// Its own chain or ring, once its replica has started.
     pub group: Option<Group>,
     /// The requests that commands have submitted to it.
@@ -214,7 +216,14 @@ impl Metadata {
     pub fn next_steps(&self, own: Id, observed: &Observed) -> Next {
         let group = observed.group.as_ref().filter(|_| !self.removed.contains(&own));
         let steps = |group| self.operations.next_steps(own, group, &self.voters.nodes);
-        group.map(steps).unwrap_or_default()
+        let mut next = group.map(steps).unwrap_or_default();
+        // Before the node's last restart, an operator may have given the voters up and brought the
+        // node back. This version would then be outdated.
+        let awaits_voter = self.voters.nodes.iter().any(|voter| observed.awaited.contains(voter));
+        if awaits_voter || !self.reaches_voters(observed) {
+            next.orders.retain(|order| *order != Order::Belong(false));
+        }
+        next
     }
 
     /// Returns the requests of the node `own` that would change this version.

@@ -269,3 +269,21 @@ fn a_node_proposes_the_steps_of_its_operation_until_it_is_removed() {
     let unaware = Metadata { operations: begun.operations, ..removed };
     assert_eq!(unaware.next_steps(3.into(), &observed), Next::default());
 }
+
+#[test]
+fn a_node_leaves_only_while_it_hears_most_voters_but_stays_in_any_case() {
+    let members = ids(&[0, 1, 2, 3]);
+    let group = Group { chain: 1, epoch: 2, in_view: members.clone(), members, ..Group::default() };
+    let first = Metadata::founded(voters(2, &[0, 1, 2]));
+    let leaving = after(&first, &[Request::Operate(begin(7, 1, 2, leave(3)))]);
+    let staying = after(&first, &[Request::Operate(begin(7, 1, 2, Goal::Stay(3.into())))]);
+    for (silent, awaited, leaves) in
+        [(&[0][..], &[4][..], true), (&[0, 1], &[], false), (&[], &[2], false)]
+    {
+        let group = Some(group.clone());
+        let observed = Observed { silent: ids(silent), awaited: ids(awaited), group, ..observed() };
+        let orders = |metadata: &Metadata| metadata.next_steps(3.into(), &observed).orders;
+        assert_eq!(orders(&leaving), Vec::from_iter(leaves.then_some(Order::Belong(false))));
+        assert_eq!(orders(&staying), [Order::Belong(true)]);
+    }
+}

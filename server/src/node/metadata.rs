@@ -10,7 +10,7 @@ use crate::config::{Cluster, NodeConfig};
 use chainring_commands::Level;
 use chainring_model::coordinator::{MsgOf, View as _};
 use chainring_model::internal::metadata::{
-    Group, Metadata, MetadataActor, Observed, Order, Timer, Voters,
+    Group, Metadata, MetadataActor, Observed, Timer, Voters,
 };
 use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
@@ -105,13 +105,7 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
         if timer == Timer::Round {
             actor = host.actor();
             if !shared.are_voters_given_up() {
-                let current = shared.current();
-                let mut orders = current.next_steps(id, actor.observed()).orders;
-                // Before this node's last restart, an operator may have given the voters up and
-                // brought it back.
-                let may_leave = current.reaches_voters(actor.observed())
-                    && host.silences.is_sure_of(&current.voters.nodes);
-                orders.retain(|order| *order != Order::Belong(false) || may_leave);
+                let orders = shared.current().next_steps(id, actor.observed()).orders;
                 orders.into_iter().for_each(|order| node.carry_out(order));
             }
         }
@@ -165,6 +159,7 @@ impl<'a, P: Operate> Host<'a, P> {
             coordinators: self.coordinators().unwrap_or_default(),
             group: self.node.group(silent.clone()).map(|group| Group { unsteady, ..group }),
             silent,
+            awaited: self.silences.awaited.clone(),
             commands: members.metadata.requests(),
         };
         self.rounds += 1;

@@ -31,13 +31,13 @@ pub(super) struct Silences {
     /// The last change of each node of this node's chain or ring.
     changes: BTreeMap<Id, Change>,
     /// The nodes that count as answering only because they were listed so recently.
-    presumed: BTreeSet<Id>,
+    pub awaited: BTreeSet<Id>,
 }
 
 impl Silences {
     pub fn hear(&mut self, node: Id) {
         self.heard.insert(node, Instant::now());
-        self.presumed.remove(&node);
+        self.awaited.remove(&node);
     }
 
     /// Returns the listed nodes that are not among those `answering` handshakes. An unencrypted
@@ -47,17 +47,12 @@ impl Silences {
         if let Some(answering) = answering {
             return listed.iter().copied().filter(|node| !answering.contains(node)).collect();
         }
-        self.presumed.extend(listed.iter().filter(|node| !self.heard.contains_key(node)));
+        self.awaited.extend(listed.iter().filter(|node| !self.heard.contains_key(node)));
         let is_silent =
             |node: &Id| self.heard.entry(*node).or_insert_with(Instant::now).elapsed() > SILENCE;
         let silent = BTreeSet::from_iter(listed.iter().copied().filter(is_silent));
-        self.presumed.retain(|node| listed.contains(node) && !silent.contains(node));
+        self.awaited.retain(|node| listed.contains(node) && !silent.contains(node));
         silent
-    }
-
-    /// Returns whether each of these nodes has been heard, or has had the time for that.
-    pub fn is_sure_of(&self, nodes: &[Id]) -> bool {
-        !nodes.iter().any(|node| self.presumed.contains(node))
     }
 
     /// Returns those of these nodes that have only just begun or ceased to answer.
@@ -87,10 +82,10 @@ mod tests {
         let nodes = [Id::from(1), Id::from(2)];
         assert!(silences.silent(&nodes, None).is_empty());
         silences.hear(nodes[0]);
-        assert!(silences.is_sure_of(&nodes[..1]) && !silences.is_sure_of(&nodes));
+        assert_eq!(silences.awaited, [nodes[1]].into());
         silences.heard.insert(nodes[1], Instant::now() - 2 * SILENCE);
         assert_eq!(silences.silent(&nodes, None), [nodes[1]].into());
-        assert!(silences.is_sure_of(&nodes));
+        assert!(silences.awaited.is_empty());
     }
 
     #[test]
