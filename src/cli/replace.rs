@@ -99,7 +99,7 @@ fn in_place_of(
     lost: &NodeConfig,
     newcomer: Newcomer,
 ) -> Result<Added, String> {
-    let rest = change.file.without_node(lost.id)?;
+    let rest = change.file.without_replaced_node(lost.id)?;
     Newcomer { chain: Some(lost.chain), ..newcomer }.add(file, change, &rest, &command(lost.id))
 }
 

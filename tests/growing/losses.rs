@@ -76,6 +76,25 @@ fn a_lost_node_is_replaced_beside_a_short_chain_and_each_keeps_its_copies() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn the_lost_first_coordinator_of_an_added_chain_is_replaced() {
+    let mut cluster = Cluster::start(1);
+    cluster.until_newest_level();
+    grow(&mut cluster, 2);
+    cluster.move_keys(2, "--prefix cart:");
+    assert_eq!(ask(&cluster, 0, "SET cart:1 full"), "OK");
+    cluster.kill(1);
+    eventually("it is recovered", || cluster.operate("recover --yes").is_ok());
+    cluster.operate("replace 2").unwrap();
+    let mut node = chainring();
+    node.args(["node", "--id", "4", "--config"]).arg(cluster.file());
+    let _new = start(&mut node, &cluster.dir.path().join("log-new"));
+    cluster.until_healthy();
+    cluster.operate("leave 3 --wait").unwrap();
+    eventually("the new node has the key", || Client::of(&cluster, 0).ask("GET cart:1") == "full");
+}
+
+#[test]
 fn a_lone_node_does_not_create_its_stores_as_it_starts() {
     let mut cluster = Cluster::start(1);
     cluster.kill(0);

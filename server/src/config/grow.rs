@@ -181,11 +181,12 @@ impl Cluster {
         Ok(Changes { added: owned(added), forgotten: owned(forgotten) })
     }
 
-    /// Returns the cluster without a node.
+    /// Returns the cluster without a node. Only a node that has joined shows that a chain has
+    /// coordinators, once its first ones are forgotten, so one must remain unless it `is_replaced`.
     ///
     /// # Errors
     /// When the node cannot be forgotten.
-    fn without(&self, node: &NodeConfig) -> Result<Cluster, String> {
+    fn without(&self, node: &NodeConfig, is_replaced: bool) -> Result<Cluster, String> {
         let (id, name) = (node.id, self.name_of(node.chain));
         if !node.joins && !self.has_coordinators(node.chain) {
             return Err(format!("{name} has no coordinators, so its members are fixed"));
@@ -193,7 +194,7 @@ impl Cluster {
         let mut rest = Cluster { given_out: self.highest(), ..self.clone() };
         rest.nodes.retain(|other| other.id != id);
         let needs_it = self.has_coordinators(node.chain) && !rest.has_coordinators(node.chain);
-        if needs_it || rest.nodes_of(node.chain).next().is_none() {
+        if needs_it && !is_replaced || rest.nodes_of(node.chain).next().is_none() {
             return Err(format!("node {id} cannot be forgotten until another has joined {name}"));
         }
         Ok(rest)
@@ -244,10 +245,22 @@ impl ClusterFile {
     /// # Errors
     /// When there is no such node, or its chain needs it.
     pub fn without_node(&self, id: u32) -> Result<Self, String> {
+        self.forget_node(id, false)
+    }
+
+    /// Forgets a node like [`without_node`](Self::without_node), to add another in its place.
+    ///
+    /// # Errors
+    /// When there is no such node, or it is the only one of its chain.
+    pub fn without_replaced_node(&self, id: u32) -> Result<Self, String> {
+        self.forget_node(id, true)
+    }
+
+    fn forget_node(&self, id: u32, is_replaced: bool) -> Result<Self, String> {
         let cluster = self.cluster();
         let forgotten = cluster.node(id).map_err(said)?;
         let copies = self.copies(forgotten.chain);
-        let rest = cluster.without(forgotten)?;
+        let rest = cluster.without(forgotten, is_replaced)?;
         let would_drop = cluster.protocol == Protocol::Chain
             && self.tuning().copies(&rest, forgotten.chain) != copies;
         let all = || cluster.chains().map(|chain| self.copies(chain));

@@ -98,7 +98,7 @@ impl Newcomer {
             }
             None => {
                 let gap = fastrand::u32(..GAPS);
-                before.newcomer(self.chain, UNRESOLVED, UNRESOLVED, base, gap)?
+                change.file.newcomer(self.chain, UNRESOLVED, UNRESOLVED, base, gap)?
             }
         };
         let draft = before.with_node(&node, addresses.clone()).map_err(wrong)?;
