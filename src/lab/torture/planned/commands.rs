@@ -100,6 +100,15 @@ pub fn without_majority(site: &Site<'_>) -> Vec<u32> {
     record.views.keys().copied().filter(lacks_majority).collect()
 }
 
+/// Returns whether too few members of some chain run. A move waits for such a chain.
+fn has_stalled_chain(site: &Site<'_>) -> bool {
+    let running = site.running();
+    let record = site.record();
+    let runs = |id: &&u32| record.nodes.get(id).is_some_and(|node| running.contains(&node.host));
+    let mut views = record.listed().filter_map(|(_, node)| record.view(node.chain));
+    views.any(|view| view.members.iter().filter(runs).count() < view.needed)
+}
+
 /// Returns whether a node runs that has been a member of a chain, and so has had all its data. A
 /// learner has begun to overwrite that, and a ring's node drops its keys when it leaves.
 fn has_copy(site: &Site<'_>, chain: u32) -> bool {
@@ -156,6 +165,7 @@ fn execute(
     site.note(&format!("{command}: {end}: {last:.200}"));
     let finding = match status {
         Some(it) if it.code() == Some(64) => return Err(command.output.trim().into()),
+        None if command.is("chains") && has_stalled_chain(site) => None,
         None => Some(format!("a command does not end: {command}")),
         Some(it) if matches!(it.code(), Some(0 | 1)) || it.signal() == Some(9) => None,
         Some(it) if command.is("status") && matches!(it.code(), Some(2 | 3)) => None,

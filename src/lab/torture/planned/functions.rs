@@ -13,6 +13,8 @@ const PAUSE: u64 = 2000;
 
 /// Loads one library after the other until it is stopped.
 pub fn run(site: &Site<'_>, mut sessions: [Session<'_>; 2]) {
+    // A `FLUSH` without an answer can take effect between the next round's loads.
+    let mut may_be_flushed = false;
     for round in 1.. {
         sessions[0].pause(PAUSE);
         if !sessions[0].goes_on() {
@@ -29,16 +31,21 @@ pub fn run(site: &Site<'_>, mut sessions: [Session<'_>; 2]) {
         };
         // After any other outcome, the chains may differ until a load is sent again.
         if let [Some(zero), Some(one)] = accepted {
-            let finding = match zero == one {
-                true => Some(format!("two loads of one library get one reply: in round {round}")),
-                false => call(first, round, u64::from(one)),
+            let finding = match (zero, one) {
+                (false, false) => Some(format!("both loads of a library fail: in round {round}")),
+                (true, true) if may_be_flushed => None,
+                (true, true) => Some(format!("both loads of a library succeed: in round {round}")),
+                _ => call(first, round, u64::from(one)),
             };
             if !site.ledger.has_forgiven() {
                 site.record().check(Judge::Plain, finding);
             }
         }
+        may_be_flushed = false;
         let flush = redis::cmd("FUNCTION").arg("FLUSH").clone();
-        while first.goes_on() && first.ask(&flush, |_| Some(())).and_then(|it| it.1).is_none() {}
+        while first.goes_on() && first.ask(&flush, |_| Some(())).and_then(|it| it.1).is_none() {
+            may_be_flushed = true;
+        }
     }
 }
 

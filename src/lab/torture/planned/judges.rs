@@ -4,7 +4,7 @@ mod effects;
 mod expectations;
 mod service;
 
-use super::record::{Judge, Record, Span, Target, View};
+use super::record::{Judge, Node, Record, Span, Target, View};
 use std::time::Duration;
 
 pub use service::{STEADY, has_steady_verdict};
@@ -51,5 +51,11 @@ fn views_stop_changing(record: &Record) -> Vec<Option<String>> {
         let most = record.views.values().filter_map(count).max().filter(|it| *it > LATE_VIEWS)?;
         Some(format!("views keep changing: {most} from {:.1?} to {:.1?}", span.began, span.ended))
     };
-    spans.filter(is_calm).map(late_views).collect()
+    // Coordinators of an earlier release guess the zone of a new node, and disagree about it.
+    let has_guesses = |span: &Span| {
+        let is_new = |node: &Node| record.opened.is_some_and(|at| node.listed.began > at);
+        record.earlier_zones.is_some_and(|it| it.overlaps(*span))
+            && record.nodes.values().any(is_new)
+    };
+    spans.filter(|it| is_calm(it) && !has_guesses(it)).map(late_views).collect()
 }

@@ -47,6 +47,8 @@ pub fn repair(site: &Site<'_>) -> Result<(), String> {
     if !heal(site, Judge::Settles, "after the plan")? {
         return Ok(());
     }
+    let now = site.now();
+    site.record().earlier_zones.iter_mut().for_each(|span| span.ended = now);
     check_agreement(site);
     site.note("all hosts lose their power");
     let hosts = site.running();
@@ -112,6 +114,9 @@ fn restart_where_needed(site: &Site<'_>) -> Result<(), String> {
         while site.now() < since.began + RESTART && !site.record().has_served(id, since) {
             thread::sleep(LOOK);
         }
+    }
+    for host in Host::all() {
+        site.with(host, |it| it.program = site.programs.current.clone());
     }
     Ok(())
 }
@@ -207,12 +212,16 @@ fn check_agreement(site: &Site<'_>) {
     thread::sleep(4 * LOOK);
     let mut record = site.record();
     let chains = BTreeSet::from_iter(record.listed().map(|(_, node)| node.chain)).len();
+    // The removal of a chain goes on after its command has failed.
+    let removes =
+        |it: &Command| it.is("chains remove") && it.number_after("remove") == Some(chains as u32);
+    let fewest = chains - usize::from(record.commands.iter().any(removes));
     let differs = |(id, node): (u32, &Node)| {
         record.view(node.chain).filter(|it| it.members.contains(&id))?;
         let Some(report) = record.reports.get(&id) else {
             return Some(format!("a member has never reported: node {id}"));
         };
-        if report.chains != chains {
+        if !(fewest..=chains).contains(&report.chains) {
             return Some(format!(
                 "a node knows other chains: node {id} has {} of {chains}",
                 report.chains

@@ -124,7 +124,10 @@ impl<'a> Site<'a> {
         for host in Host::all() {
             copy(KEY_FILE, Host::MAIN, host)?;
         }
-        let record = Record { is_ring: plan.protocol == Protocol::Ring, ..Record::default() };
+        let is_ring = plan.protocol == Protocol::Ring;
+        let has_zones = is_ring && plan.arguments.iter().any(|it| it == "--zone");
+        let earlier_zones = (has_zones && plan.is_earlier).then(|| Span::since(Duration::ZERO));
+        let record = Record { is_ring, earlier_zones, ..Record::default() };
         let site = Site {
             plan,
             programs,
