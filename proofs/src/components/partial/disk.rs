@@ -5,7 +5,8 @@ use super::{Cast, States, builder, view};
 use crate::components::System;
 use crate::components::steps::Sent;
 use chainring_model::chain::{Actor, Message, Timer, View};
-use chainring_model::coordinator::{self, msg::Install};
+use chainring_model::coordinator;
+use chainring_model::coordinator::msg::{Heartbeat, Install};
 use chainring_model::internal::Rule;
 use stateright::{Model, Property};
 
@@ -118,6 +119,8 @@ impl Model for SlowDisk {
             let install = Message::Views(coordinator::Msg::Install(Install { view }));
             let installs = [COORDINATOR, REMOVED].map(|dst| (COORDINATOR, dst, install.clone()));
             self.send(&mut world, installs.into());
+            let heartbeat = coordinator::Msg::Heartbeat(Heartbeat { boot: 1, n: 1, epoch: 2 });
+            self.send(&mut world, vec![(0, COORDINATOR, Message::Views(heartbeat))]);
             world
         };
         [false, true].map(start).into()
