@@ -96,7 +96,7 @@ fn add(args: &AddArgs) -> Result<(), String> {
     };
     let tuning = change.file.tuning();
     addresses.iter_mut().try_for_each(|it| zones::fit(it, None, (&change.file, tuning)))?;
-    if let Some(chain) = unstarted_chain(&change, &addresses, coordinators) {
+    if let Some(chain) = unstarted_chain(&change, &addresses, coordinators)? {
         say!("Chain {chain} has these nodes already, and is in {}.", quoted(file));
         say_next_steps(file, &change.file, chain, is_local);
         return Ok(());
@@ -117,17 +117,25 @@ fn unstarted_chain(
     change: &Change<'_>,
     addresses: &[Addresses],
     coordinators: usize,
-) -> Option<u32> {
+) -> Result<Option<u32>, String> {
     let file = &change.file;
     let is_same = |chain: &u32| {
         let own = file.nodes_of(*chain).map(|node| file.tuning().addresses(node));
         own.eq(addresses.iter().cloned()) && file.coordinators(*chain).len() == coordinators
     };
-    let chain = file.chains().skip(file.first_chains() as usize).find(is_same)?;
-    let runs = file.nodes_of(chain).any(|node| change.known.answers(node.id));
-    let lacks_keys =
-        || chains::status(file).is_ok_and(|(_, it)| !it.map.active().contains(&(chain - 1)));
-    (!runs && lacks_keys()).then_some(chain)
+    let Some(chain) = file.chains().skip(file.first_chains() as usize).find(is_same) else {
+        return Ok(None);
+    };
+    if file.nodes_of(chain).any(|node| change.known.answers(node.id)) {
+        return Ok(None);
+    }
+    let (_, status) = chains::status(file).map_err(|refusal| {
+        format!(
+            "chain {chain} has these nodes already. Start the cluster, and try again: {}",
+            refusal.why()
+        )
+    })?;
+    Ok((!status.map.active().contains(&(chain - 1))).then_some(chain))
 }
 
 fn say_next_steps(path: &Path, grown: &ClusterFile, chain: u32, is_local: bool) {

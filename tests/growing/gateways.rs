@@ -38,7 +38,7 @@ fn chains_that_never_ran_change_no_answer_and_are_removed() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_interrupted_addition_of_a_chain_is_completed_by_repeating_it() {
-    let cluster = Cluster::start(1);
+    let mut cluster = Cluster::start(1);
     cluster.until_newest_level();
     let before = std::fs::read_to_string(cluster.file()).unwrap();
     let add = "chains add --host 127.0.0.2";
@@ -49,6 +49,9 @@ fn an_interrupted_addition_of_a_chain_is_completed_by_repeating_it() {
     assert!(other.unwrap_err().contains("node 2 has the address"));
     assert!(said.contains("Chain 2 has these nodes") && said.contains("--id 2 --init"), "{said}");
     assert_eq!(std::fs::read_to_string(cluster.file()).unwrap().matches("[[node]]").count(), 2);
+    cluster.kill(0);
+    let said = cluster.operate(add).unwrap_err();
+    assert!(said.contains("chain 2 has these nodes already"), "{said}");
 }
 
 #[test]
