@@ -127,8 +127,9 @@
 //!   with the lower id rejoins, and the other waits.
 //! - **A needed member does not wait.** A coordinator that hears fewer members than `min-copies`
 //!   sends no notices.
-//! - **A learner needs a source.** A coordinator that has heard no member since it started proposes
-//!   no learner. If the members are lost, that node's data is the only copy left.
+//! - **A learner needs a source.** A coordinator proposes one only while it hears a member. After a
+//!   start, or a time as a standby, it has heard none. If the members are lost, the data that a
+//!   learner deletes may be the only copy left.
 //!
 //! These rules affect only proposals, never votes: a vote for a view that the others refuse could
 //! not be withdrawn (see *Copies*).

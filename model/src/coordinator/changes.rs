@@ -95,13 +95,14 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         })
     }
 
-    /// Returns whether `next` names a new learner, although all members may have been lost before
-    /// this coordinator started. The learner would delete what may be the last copy.
+    /// Returns whether `next` names a new learner, although each member is suspected or has not
+    /// been heard yet. The learner would delete what may be the last copy.
     fn lacks_source(&self, state: &StateOf<V, S>, next: &V) -> bool {
         let (members, leased) = (state.decided.members(), state.decided.leased());
         let is_new = |id: &Id| !members.contains(id) && !next.leased().contains(id);
+        let is_heard = |id: &Id| state.heard.contains_key(id) && !state.suspects.contains(id);
         next.watched().iter().any(is_new)
-            && !leased.iter().any(|member| state.heard.contains_key(member))
+            && !leased.iter().any(is_heard)
             && self.keeps(Rule::SourceHeard)
     }
 
@@ -140,6 +141,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         // suspicion timers start now.
         if self.is_standby(id, state) {
             state.suspects.clear();
+            state.heard.clear();
             for member in view.watched() {
                 out.set_timer(Timer::Suspect(member), self.first_heartbeat(view, id));
             }

@@ -89,6 +89,10 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
             epoch = now.epoch;
         }
     }
+    // Only releases before 0.1.11 say this, of any learner.
+    if refused.as_ref().is_some_and(|why| why.contains("in the middle of a state transfer")) {
+        return Err(format!("node {from} runs an earlier release: upgrade it, and try again"));
+    }
     let refused = refused.map(|why| format!(" (node {from} said: {why})")).unwrap_or_default();
     Err(format!(
         "the coordinators did not decide within {} s: a majority of them must be up, and must not \

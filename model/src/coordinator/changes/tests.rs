@@ -184,3 +184,16 @@ fn a_standby_that_becomes_a_coordinator_gives_each_member_time() {
     assert!(known(&this).suspects.is_empty());
     assert_eq!(this.timer(&suspect(TAIL)), Some(Timeouts::default().first_heartbeat));
 }
+
+#[test]
+fn a_coordinator_that_has_been_a_standby_proposes_no_learner_until_it_hears_a_member_again() {
+    let mut this = reconfigurable(0);
+    grants(&mut this, HEAD, 1);
+    this.hears(1, install(decided_by(2, &[1, 2])));
+    this.hears(1, install(decided_by(1002, &[0])));
+    this.hears(NEWCOMER, JOIN);
+    assert_eq!(known(&this).decided.learner, None);
+    grants(&mut this, HEAD, 2);
+    this.fires(Timer::Drive);
+    assert_eq!(known(&this).decided.learner(), Some(NEWCOMER.into()));
+}

@@ -45,6 +45,15 @@ fn a_learner_is_proposed_only_once_a_member_is_heard() {
 }
 
 #[test]
+fn a_suspected_member_is_no_source_for_a_learner() {
+    let mut this = coordinator(0, &ALL);
+    this.actor = this.actor.copies(3);
+    grants(&mut this, TAIL, 1);
+    this.fires(suspect(TAIL));
+    assert_eq!(this.hears(NEWCOMER, JOIN), []);
+}
+
+#[test]
 fn a_ballot_that_has_backed_off_is_repeated_soon_when_a_suspect_returns() {
     let mut this = coordinator(0, &ALL);
     assert!(grants(&mut this, HEAD, 1) && grants(&mut this, TAIL, 1));
