@@ -163,9 +163,10 @@ fn execute(
     let last = command.output.lines().last().unwrap_or("");
     let end = command.code.map_or("killed".to_string(), |code| format!("exit {code}"));
     site.note(&format!("{command}: {end}: {last:.200}"));
+    let is_move = command.is("chains move") || command.is("chains remove");
     let finding = match status {
         Some(it) if it.code() == Some(64) => return Err(command.output.trim().into()),
-        None if command.is("chains") && has_stalled_chain(site) => None,
+        None if is_move && has_stalled_chain(site) => None,
         None => Some(format!("a command does not end: {command}")),
         Some(it) if matches!(it.code(), Some(0 | 1)) || it.signal() == Some(9) => None,
         Some(it) if command.is("status") && matches!(it.code(), Some(2 | 3)) => None,

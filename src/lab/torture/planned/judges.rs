@@ -53,7 +53,9 @@ fn views_stop_changing(record: &Record) -> Vec<Option<String>> {
     };
     // Coordinators of an earlier release guess the zone of a new node, and disagree about it.
     let has_guesses = |span: &Span| {
-        let is_new = |node: &Node| record.opened.is_some_and(|at| node.listed.began > at);
+        let is_new = |node: &Node| {
+            record.opened.is_some_and(|at| (at..span.ended).contains(&node.listed.began))
+        };
         record.earlier_zones.is_some_and(|it| it.overlaps(*span))
             && record.nodes.values().any(is_new)
     };

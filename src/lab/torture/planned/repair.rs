@@ -8,7 +8,7 @@ use super::hosts::Host;
 use super::judges::{self, CALM, STEADY};
 use super::monitor::{self, LOOK};
 use super::plan::{self, Action, Maintenance};
-use super::record::{Command, Judge, Node, Span};
+use super::record::{Command, Judge, Node, Record, Span};
 use super::site::Site;
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
@@ -79,7 +79,7 @@ fn finish_commands(site: &Site<'_>) -> Result<(), String> {
             code.is_none() || *code == Some(1) && site.with(*host, |it| it.had_disk_fault);
         let is_left = is_interrupted && !all[index + 1..].iter().any(is_repeated);
         if is_left && REPEATED.iter().any(|name| command.is(name)) {
-            commands::run(site, *host, &words.join(" "))?;
+            commands::run(site, *host, &from_running_node(site, command))?;
         } else if command.is("chains add") {
             install_added(site, *host, true);
         }
@@ -93,6 +93,19 @@ fn finish_commands(site: &Site<'_>) -> Result<(), String> {
         site.fail(Judge::Commands, "an interrupted restore cannot be finished".into());
     }
     Ok(())
+}
+
+/// Returns a command's line. If it would fetch the cluster file from a node that is down, it names
+/// another.
+fn from_running_node(site: &Site<'_>, command: &Command) -> String {
+    let line = command.words.join(" ");
+    let running = Vec::from_iter(site.running().iter().map(|it| format!("{}:7000", it.ip())));
+    match command.after("--from").zip(running.last()) {
+        Some((from, other)) if !running.iter().any(|it| it == from) => {
+            line.replace(&format!("--from {from}"), &format!("--from {other}"))
+        }
+        _ => line,
+    }
 }
 
 /// Restarts the nodes one at a time, if an upgrade or an edit calls for that.
@@ -211,17 +224,16 @@ fn check_agreement(site: &Site<'_>) {
     let now = Span { began: site.now(), ended: site.now() };
     thread::sleep(4 * LOOK);
     let mut record = site.record();
-    let chains = BTreeSet::from_iter(record.listed().map(|(_, node)| node.chain)).len();
-    // The removal of a chain goes on after its command has failed.
-    let removes =
-        |it: &Command| it.is("chains remove") && it.number_after("remove") == Some(chains as u32);
-    let fewest = chains - usize::from(record.commands.iter().any(removes));
+    let chains = count_chains(&record);
     let differs = |(id, node): (u32, &Node)| {
         record.view(node.chain).filter(|it| it.members.contains(&id))?;
+        if node.chain as usize > chains {
+            return None;
+        }
         let Some(report) = record.reports.get(&id) else {
             return Some(format!("a member has never reported: node {id}"));
         };
-        if !(fewest..=chains).contains(&report.chains) {
+        if report.chains != chains {
             return Some(format!(
                 "a node knows other chains: node {id} has {} of {chains}",
                 report.chains
@@ -233,6 +245,18 @@ fn check_agreement(site: &Site<'_>) {
     };
     let finding = record.listed().find_map(differs);
     record.check(Judge::Settles, finding);
+}
+
+/// Returns the number of chains. A removal goes on after its command has failed, so the members of
+/// chain 1 say whether it has ended.
+fn count_chains(record: &Record) -> usize {
+    let listed = BTreeSet::from_iter(record.listed().map(|(_, node)| node.chain)).len();
+    let mut taken = record.commands.iter().filter(|it| !record.is_refused(it));
+    let last = taken.rfind(|it| it.is("chains add") || it.is("chains remove"));
+    let may_go_on = last.is_some_and(|it| it.is("chains remove") && it.code != Some(0));
+    let has_fewer = |id| record.reports.get(id).is_some_and(|it| it.chains + 1 == listed);
+    let has_ended = record.view(1).is_some_and(|view| view.members.iter().all(has_fewer));
+    listed - usize::from(may_go_on && has_ended)
 }
 
 /// Runs `status` in a calm time, unless the run has had a verdict that can be judged.
