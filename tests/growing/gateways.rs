@@ -56,6 +56,21 @@ fn an_interrupted_addition_of_a_chain_is_completed_by_repeating_it() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn an_old_file_of_a_stopped_cluster_does_not_bring_a_removed_chain_back() {
+    let mut cluster = Cluster::start(1);
+    cluster.until_newest_level();
+    cluster.operate("chains add --host 127.0.0.2").unwrap();
+    cluster.until_gateways();
+    let old = std::fs::read_to_string(cluster.file()).unwrap();
+    cluster.operate("chains remove 2").unwrap();
+    cluster.kill(0);
+    chainring::config::write(&cluster.file(), &old).unwrap();
+    let said = cluster.operate("chains add --host 127.0.0.3").unwrap();
+    assert!(said.contains("Chain 2 is in") && said.contains("--id 3 --init"), "{said}");
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_is_added_and_removed_twice_while_a_subscriber_listens() {
     let mut cluster = crate::any_node::with_long_deadline(Protocol::Chain, &["--nodes", "1"]);
     cluster.until_newest_level();

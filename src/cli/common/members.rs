@@ -1,8 +1,8 @@
 //! Keeps a cluster file and the running nodes in step: commands ask the nodes what the file lacks,
 //! and tell them what they have changed in it.
 //!
-//! That needs the cluster's key, and a way to the nodes' UDP ports. Without them a command has the
-//! file alone.
+//! That needs the cluster's key, and a way to the nodes' UDP ports. Without them a command has
+//! only the file, and the lists in the nodes' directories on its machine.
 
 use super::file::{self, base_of};
 use chainring::address::Address;
@@ -66,6 +66,13 @@ impl Known {
         answering.sort_by_key(|(id, _)| *id);
         answering.iter().for_each(|(_, remote)| members.merge(remote.members()));
         Known { members, answering }
+    }
+
+    /// Adds the lists that the nodes have saved on this machine. A node never writes its cluster
+    /// file, so the file can be older than they are.
+    fn add_saved_lists(&mut self, path: &Path, file: &ClusterFile) {
+        let dirs = file.nodes.iter().map(|node| node.directory(base_of(path)));
+        dirs.filter_map(|dir| Members::load(&dir).ok()?).for_each(|it| self.members.merge(&it));
     }
 
     /// Returns the cluster file, updated from the merged list.
@@ -162,10 +169,13 @@ impl<'a> Change<'a> {
         let mut file = file::load(path)?;
         let as_read = file.clone();
         loop {
-            let known = Known::ask(path, &file);
+            let mut known = Known::ask(path, &file);
+            if known.answering.is_empty() {
+                known.add_saved_lists(path, &file);
+            }
             let applied = known.applied_to(path, &file)?;
             if applied.text() == file.text() {
-                if !known.answering.is_empty() {
+                if !known.answering.is_empty() || file.text() != as_read.text() {
                     file::save(path, &file)?; // also shows that the file can take the change
                 }
                 return Ok(Change { path, _lock: lock, known, file, as_read });
