@@ -16,9 +16,8 @@ mod rust;
 #[path = "tidy/words.rs"]
 mod words;
 
-use chainring_model::Mechanism;
 use chainring_proofs::catalogue::{self, Effort};
-use chainring_proofs::rules;
+use chainring_proofs::runs::AnyMutant;
 use files::{File, assert_none, with_ending};
 use std::collections::BTreeSet;
 
@@ -167,7 +166,7 @@ fn the_index_links_to_every_page() {
 #[test]
 fn the_manual_has_the_numbers_of_models_and_mutants() {
     let models = catalogue::select(&[], Effort::Default).expect("the default set").len();
-    let mutants = Mechanism::ALL.len() + rules::all().len();
+    let mutants = AnyMutant::names().count();
     let components = chainring_proofs::components::all();
     let counts = [
         (models, "default models of actors"),

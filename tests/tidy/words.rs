@@ -13,8 +13,9 @@ pub const OTHER_NAMES: [&str; 2] =
 pub fn claims() -> BTreeSet<String> {
     let walks = (0..20).filter_map(|seed| catalogue::find(&format!("walk-ring-{seed}")));
     let claims = Claim::ALL.iter().map(|claim| claim.name());
-    let of_batches = catalogue::all().into_iter().filter(|it| it.name.starts_with("batch-"));
-    let of_batches = of_batches.flat_map(|entry| entry.claims());
-    let claims = claims.chain(of_batches.filter(|name| claim::sentence(name).is_some()));
+    let has_more = |name: &str| name.starts_with("batch-") || name == "coordinators-return";
+    let more = catalogue::all().into_iter().filter(|it| has_more(it.name));
+    let more = more.flat_map(|entry| entry.claims());
+    let claims = claims.chain(more.filter(|name| claim::sentence(name).is_some()));
     claims.chain(walks.flat_map(|entry| entry.claims())).map(str::to_string).collect()
 }

@@ -28,9 +28,8 @@ pub struct RuleMutant {
     pub schedule: Option<&'static str>,
 }
 
-/// Each property that is no `Claim`, with the one that is most similar to it.
-const SIMILAR: [(&str, Claim); 6] = [
-    (crate::claim::SOURCE_HEARD, Claim::NothingGivenUp),
+/// Each property of batches, with the `Claim` that is most similar to it.
+const SIMILAR: [(&str, Claim); 5] = [
     (of_batches::ON_PREFIX, Claim::Agreement),
     (of_batches::SERIALIZABLE, Claim::Linearizable),
     (of_batches::TOLD_COMMITTED, Claim::Held),
