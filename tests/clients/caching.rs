@@ -5,9 +5,11 @@ use super::{ports, program, run};
 use crate::harness::{Cluster, Protocol, Setup, has_tool, output, start};
 use rustix::process::Signal;
 use std::fs;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::thread;
 
 const SETTING: &str = "answer-as-redis = true";
 
@@ -74,5 +76,30 @@ fn no_stale_value_stays_cached_in_either_chain_when_a_tail_pauses() {
         "ready" => cluster.process(2).signal(Signal::STOP),
         "written" => cluster.process(2).signal(Signal::CONT),
         _ => {}
+    });
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_client_sees_its_own_writes_until_its_leaving_node_closes_the_connection() {
+    let cluster = Cluster::start(3);
+    cluster.until_newest_level();
+    let mut stream = BufReader::new(TcpStream::connect(cluster.resp[2]).unwrap());
+    let mut ask = |command: &str| {
+        write!(stream.get_mut(), "{command}\r\nPING\r\n").ok()?;
+        let mut heard = String::new();
+        while !heard.ends_with("+PONG\r\n") {
+            stream.read_line(&mut heard).ok().filter(|bytes| *bytes > 0)?;
+        }
+        Some(heard)
+    };
+    assert!(ask("HELLO 3\r\nCLIENT TRACKING ON").unwrap().contains("+OK"));
+    thread::scope(|scope| {
+        scope.spawn(|| cluster.operate("leave 3 --wait").unwrap());
+        while let Some((read, written)) = ask("GET k").zip(ask("INCR k")) {
+            let is_acknowledged = written.lines().any(|line| line.starts_with(':'));
+            let heard = read + &written;
+            assert!(!is_acknowledged || heard.contains("invalidate"), "{heard}");
+        }
     });
 }

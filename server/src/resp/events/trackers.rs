@@ -171,10 +171,14 @@ impl Trackers {
         self.state().recent.read(after)
     }
 
-    /// Waits until the invalidations of the own chain's acknowledged writes are queued.
+    /// Waits until the invalidations of the own chain's acknowledged writes are queued. A removed
+    /// replica hears of none, so all caches are emptied until the next poll closes the trackers.
     pub async fn await_own_chain(&self, node: &dyn Backend) {
         let mut barrier = Barrier::default();
-        while let Some(member) = node.member(node.own_chain()).filter(|_| self.has_clients()) {
+        while self.has_clients() {
+            let Some(member) = node.member(node.own_chain()) else {
+                return self.empty_caches();
+            };
             let progress = self.progress.notified();
             if self.state().delivery.has_passed(&mut barrier, member) {
                 return;
