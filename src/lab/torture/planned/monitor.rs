@@ -6,7 +6,7 @@ use super::site::Site;
 use crate::cli::common::file::CLUSTER_FILE;
 use crate::lab::torture::workloads::counters;
 use chainring_client::Connection;
-use redis::ConnectionLike;
+use redis::{ConnectionLike, RedisResult};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::thread;
@@ -32,19 +32,24 @@ pub fn watch(site: &Site<'_>, host: Host) {
     let mut keys =
         counters::keys(&format!("probe:{host}"), if is_ring { 3 } else { site.first_chains });
     keys.extend(PREFIXES.iter().filter(|_| !is_ring).map(|it| format!("{it}:probe:{host}")));
+    // A write waits a second for its invalidations, if they come from a node of 0.1.10 that has not
+    // been restarted since `chains add`.
+    let patience = if site.plan.is_earlier { 2 * PATIENCE } else { PATIENCE };
     let mut kept: Option<Connection> = None;
     while site.goes_on() {
         let node = site.with(host, |it| it.node.clone().filter(|_| it.is_running()));
         let connection = node.and_then(|node| {
-            let connect = || chainring_client::connect(node.resp, PATIENCE).ok();
+            let connect = || chainring_client::connect(node.resp, patience).ok();
             Some((node.id, kept.take().or_else(connect)?))
         });
         kept = None;
         if let Some((id, mut connection)) = connection {
             ask_for_report(site, &mut connection);
             let is_open = site.record().opened.is_some();
-            if is_open && serves(site, &mut connection, &keys) {
-                site.record().served.entry(id).or_default().push(site.now());
+            match is_open.then(|| probe(site, &mut connection, &keys)) {
+                Some(Ok(())) => site.record().served.entry(id).or_default().push(site.now()),
+                Some(Err(why)) => site.record().unserved.push((id, site.now(), why.to_string())),
+                None => {}
             }
             kept = Some(connection).filter(Connection::is_open);
         }
@@ -52,18 +57,16 @@ pub fn watch(site: &Site<'_>, host: Host) {
     }
 }
 
-fn serves(site: &Site<'_>, connection: &mut Connection, keys: &[String]) -> bool {
+/// Writes and reads the keys. Around a full disk, the write may be refused.
+fn probe(site: &Site<'_>, connection: &mut Connection, keys: &[String]) -> RedisResult<()> {
     let mut write = redis::cmd("MSET");
     keys.iter().for_each(|key| _ = write.arg(key).arg(1));
-    match write.exec(connection) {
-        Ok(()) => redis::cmd("MGET").arg(keys).exec(connection).is_ok(),
-        Err(error) => {
-            let is_recent = |it: &Fault| it.span.ended >= site.now().saturating_sub(FULL);
-            let was_full =
-                site.record().faults.iter().any(|it| it.kind == "free-space" && is_recent(it));
-            was_full && error.code() == Some("OOM")
-        }
-    }
+    let Err(error) = write.exec(connection) else {
+        return redis::cmd("MGET").arg(keys).exec(connection);
+    };
+    let is_recent = |it: &Fault| it.span.ended >= site.now().saturating_sub(FULL);
+    let was_full = site.record().faults.iter().any(|it| it.kind == "free-space" && is_recent(it));
+    if was_full && error.code() == Some("OOM") { Ok(()) } else { Err(error) }
 }
 
 fn ask_for_report(site: &Site<'_>, connection: &mut Connection) -> Option<()> {

@@ -188,6 +188,8 @@ pub struct Record {
     pub first_chain_reports: Vec<Duration>,
     /// When each node has served a write and a read, or has refused the write for a full disk.
     pub served: BTreeMap<u32, Vec<Duration>>,
+    /// The nodes that have failed to serve, with the times and the errors.
+    pub unserved: Vec<(u32, Duration, String)>,
     /// When each node has acknowledged a write of the hot key, if the plan has one.
     pub hot_writes: BTreeMap<u32, Vec<Duration>>,
     /// The runs of `status` that said `HEALTHY`.

@@ -157,6 +157,9 @@ fn heal(site: &Site<'_>, judge: Judge, when: &str) -> Result<bool, String> {
         if status.contains("coordinators --count N") {
             fill_vacancies(site, host)?;
         }
+        if status.contains("may have moved to chain") {
+            give_up_removed_chain(site, host)?;
+        }
         thread::sleep(if refusal.is_some() { 3 * AGAIN } else { AGAIN });
     }
 }
@@ -199,6 +202,16 @@ fn replace_lost_nodes(site: &Site<'_>) -> Result<Option<String>, String> {
         }
     }
     Ok(refusal)
+}
+
+/// Follows the manual where a recovered chain waits for one whose removal it has missed.
+fn give_up_removed_chain(site: &Site<'_>, host: Host) -> Result<(), String> {
+    let newest = site.record().nodes.values().map(|node| node.chain).max().unwrap_or(1);
+    if site.record().listed().all(|(_, node)| node.chain != newest) {
+        commands::run(site, host, "recover --accept-loss --yes")?;
+        commands::run(site, host, &format!("chains remove {newest}"))?;
+    }
+    Ok(())
 }
 
 /// Chooses new coordinators where the node of one was forgotten, as `status` advises.

@@ -27,7 +27,9 @@ fn wish(command: &Command, id: u32, node: &Node) -> Option<Wish> {
     } else if names("leave") {
         Some(Wish::Out)
     } else {
-        (command.is("join") && names("--id") || command.added == Some(id)).then_some(Wish::In)
+        let returns =
+            command.is("join") && names("--id") || command.is("force-remove") && names("--from");
+        (returns || command.added == Some(id)).then_some(Wish::In)
     }
 }
 

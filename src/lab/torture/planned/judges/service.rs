@@ -28,9 +28,11 @@ pub fn resumes(record: &Record) -> Vec<Option<String>> {
                 checks.push(None);
             } else if is_in_quorum(record, id, &sound, span) && blamed.insert(id) {
                 let (faults, began) = (record.beside(span), span.began);
+                let last = record.unserved.iter().rfind(|it| it.0 == id && span.contains(it.1));
+                let error = last.map_or("no connection", |it| &it.2);
                 checks.push(Some(format!(
                     "a node of a quorum does not serve beside {faults}: node {id} on {host}, for \
-                     {RESUME:?} from {began:.1?}"
+                     {RESUME:?} from {began:.1?} ({error})"
                 )));
             }
         }
@@ -76,7 +78,8 @@ fn is_sound(record: &Record, node: &Node, span: Span) -> bool {
         && !record.faults.iter().any(|it| targets.contains(&it.target) && it.span.overlaps(span))
 }
 
-/// Returns whether a chain was recovered while an added one, for which it waits, lacked a node.
+/// Returns whether a chain was recovered while an added one, for which it waits, lacked a node. It
+/// also waits for a chain whose removal it has missed.
 fn awaits_missing_chain(record: &Record, span: Span) -> bool {
     let taken = |name: &'static str| {
         let before = record.commands.iter().filter(|it| it.span.began <= span.ended);
@@ -87,7 +90,9 @@ fn awaits_missing_chain(record: &Record, span: Span) -> bool {
         earlier.any(|node| node.host.ip().to_string() == *ip)
     };
     let mut options = taken("chains add").flat_map(|it| it.words.windows(2));
-    taken("recover").next().is_some() && options.any(|it| it[0] == "--host" && !had_node(&it[1]))
+    let is_missing = options.any(|it| it[0] == "--host" && !had_node(&it[1]))
+        || taken("chains remove").next().is_some();
+    taken("recover").next().is_some() && is_missing
 }
 
 fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> bool {
