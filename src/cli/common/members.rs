@@ -28,6 +28,9 @@ const LONGEST: Duration = Duration::from_secs(5);
 /// How long a node may still hear a peer that has stopped, with a margin.
 pub const UNTIL_SILENT: Duration = Duration::from_secs(5);
 
+/// How the error of [`Remote::tell`] begins if the node has neither taken nor refused a change.
+const NO_ANSWER: &str = "no node answers";
+
 /// The member lists of the cluster file and of the reachable nodes, merged.
 pub struct Known {
     pub members: Members,
@@ -102,6 +105,11 @@ impl Known {
                 std::thread::sleep(GRACE);
             } else if may_pass && others.iter().any(|(_, other)| other.tell(members).is_ok()) {
                 break;
+            } else if why.starts_with(NO_ANSWER) {
+                return Err(format!(
+                    "node {id} has not confirmed the change, and it may still take effect: run the \
+                     command again ({why})"
+                ));
             } else {
                 return Err(format!("node {id} does not take the change: {why}"));
             }

@@ -21,6 +21,9 @@ const AGAIN: Duration = Duration::from_secs(1);
 /// How long an operator waits for a restarted node to serve.
 const RESTART: Duration = Duration::from_secs(5);
 
+/// The number of replicas of a ring's keys.
+const REPLICAS: usize = 3;
+
 /// The commands that the manual says to run again if they are interrupted.
 const REPEATED: [&str; 10] = [
     "join",
@@ -75,8 +78,9 @@ fn finish_commands(site: &Site<'_>) -> Result<(), String> {
         let Command { host, words, code, .. } = command;
         let is_repeated = |it: &Command| it.words == *words && it.code == Some(0);
         // A disk's fault can interrupt a command too.
-        let is_interrupted =
-            code.is_none() || *code == Some(1) && site.with(*host, |it| it.had_disk_fault);
+        let is_interrupted = code.is_none()
+            || *code == Some(1) && site.with(*host, |it| it.had_disk_fault)
+            || command.output.contains("it may still take effect");
         let is_left = is_interrupted && !all[index + 1..].iter().any(is_repeated);
         if is_left && REPEATED.iter().any(|name| command.is(name)) {
             commands::run(site, *host, &from_running_node(site, command))?;
@@ -154,6 +158,7 @@ fn heal(site: &Site<'_>, judge: Judge, when: &str) -> Result<bool, String> {
             site.fail(judge, finding);
             return Ok(false);
         }
+        refill_ring(site, host)?;
         if status.contains("coordinators --count N") {
             fill_vacancies(site, host)?;
         }
@@ -202,6 +207,20 @@ fn replace_lost_nodes(site: &Site<'_>) -> Result<Option<String>, String> {
         }
     }
     Ok(refusal)
+}
+
+/// Adds a node to a ring that has been left with fewer than a key has replicas.
+fn refill_ring(site: &Site<'_>, from: Host) -> Result<(), String> {
+    let is_short = site.record().listed().count() < site.plan.hosts.len().min(REPLICAS);
+    let free = Host::all().find(|host| site.with(*host, |it| it.node.is_none()));
+    if let Some(host) = free.filter(|_| is_short && site.record().is_ring) {
+        let mut line = format!("join --from {}:7000 --udp {}:7000", from.ip(), host.ip());
+        if site.plan.arguments.iter().any(|it| it == "--zone") {
+            line += " --zone spare";
+        }
+        commands::run(site, host, &line)?;
+    }
+    Ok(())
 }
 
 /// Follows the manual where a recovered chain waits for one whose removal it has missed.
