@@ -256,3 +256,12 @@ fn a_sole_coordinator_ends_the_grants_of_a_member_that_it_removes_and_still_hear
     assert!(known(&this).proposal.as_ref().is_some_and(|it| it.view.is_some()));
     assert!(grants(&mut this, TAIL, 1));
 }
+
+#[test]
+fn a_vote_of_a_late_round_is_finished_soon_when_a_suspect_returns() {
+    let mut this = coordinator(0, &ALL);
+    this.fires(suspect(TAIL));
+    this.hears(1, accept(ballot(20, 1), teaching(2, &ALL)));
+    assert!(!drives(&this));
+    assert!(grants(&mut this, TAIL, 1) && drives(&this));
+}
