@@ -57,6 +57,14 @@ pub fn run(args: &CoordinatorsArgs) -> Result<ExitCode, String> {
         Some(chain) => vec![chain],
         None => cluster.chains().collect(),
     };
+    if let Some(number) = number.filter(|_| chains.len() > 1) {
+        // A refusal for one chain must not come after another has changed.
+        for chain in &chains {
+            let group = Group::look(&cluster, *chain)?;
+            group.needs_majority()?;
+            choose(&group, &named, number)?;
+        }
+    }
     for chain in chains {
         let mut group = Group::look(&cluster, chain)?;
         if let Some(number) = number {

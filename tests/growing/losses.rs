@@ -95,6 +95,17 @@ fn the_lost_first_coordinator_of_an_added_chain_is_replaced() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_number_of_coordinators_that_one_chain_lacks_changes_no_chain() {
+    let mut cluster = Cluster::start(3);
+    cluster.until_newest_level();
+    grow(&mut cluster, 1);
+    cluster.operate("coordinators 1").unwrap();
+    assert!(cluster.operate("coordinators --count 3").unwrap_err().contains("too few for 3"));
+    assert!(cluster.operate("coordinators").unwrap().contains("of chain 1: node 1\n"));
+}
+
+#[test]
 fn a_lone_node_does_not_create_its_stores_as_it_starts() {
     let mut cluster = Cluster::start(1);
     cluster.kill(0);
