@@ -80,9 +80,10 @@ impl View {
         let is_up = |zone| wanted.iter().any(|id| all[id] == zone && !gone.contains(id));
         // Ids only grow, so an unknown node below a known one has been forgotten.
         let is_forgotten = |id| zones.range(id..).next().is_some_and(|(known, _)| known != id);
-        let may_return = |id| !next.lost.contains(id) && !is_forgotten(id);
-        let waits =
-            |id, zone| old.contains(id) && gone.contains(id) && !is_up(zone) && may_return(id);
+        let is_down = |id| old.contains(id) && gone.contains(id) && !next.lost.contains(id);
+        let may_return =
+            |zone| all.iter().any(|(id, its)| *its == zone && is_down(id) && !is_forgotten(id));
+        let waits = |id, zone| is_down(id) && !is_up(zone) && may_return(zone);
         let stay = all.iter().filter(|(id, zone)| wanted.contains(id) || waits(id, **zone));
         let stay: Zones = stay.map(|(id, zone)| (*id, *zone)).collect();
         let new = match stay.keys().eq(&old) && !old.is_disjoint(&gone) {
@@ -222,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forgotten_member_does_not_wait_for_its_zone() {
+    fn a_forgotten_member_does_not_wait_alone_for_its_zone() {
         let view = View::stable(1, spread_six().old.spread(&zones([0, 1, 2, 5])).unwrap());
         let gone = Report::Members { gone: [Id::from(0)].into() };
         let reports = [(Id::from(99), gone)].into();
@@ -230,6 +231,15 @@ mod tests {
         assert_eq!(view.next_spread(usual(), &zones(0..6), &reports), None);
         let without = view.next_spread(usual(), &zones(1..6), &reports).unwrap();
         assert_eq!(without.new.members(), zones([1, 2, 5]).into_keys().collect());
+    }
+
+    #[test]
+    fn a_forgotten_member_waits_beside_one_that_may_return() {
+        let view = spread_six();
+        let gone = Report::Members { gone: [0, 3].map(Id::from).into() };
+        let reports = [(Id::from(99), gone)].into();
+        let usual = view.next(&BTreeSet::new(), &reports);
+        assert_eq!(view.next_spread(usual, &zones(1..6), &reports), None);
     }
 
     #[test]
