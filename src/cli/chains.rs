@@ -6,12 +6,13 @@ mod moving;
 mod removal;
 
 use crate::cli::common::chains;
+use crate::cli::common::file::{base_of, quoted};
 use crate::cli::common::identity::Connecting;
 use crate::cli::common::machines::{Machines, on_this_machine};
 use crate::cli::common::members::{Change, spread};
 use crate::cli::common::newcomer::add_chain;
+use crate::cli::common::zones;
 use crate::cli::common::{Where, plan};
-use crate::cli::common::{file::quoted, zones};
 use crate::cli::me;
 use chainring::config::{Addresses, Protocol};
 use chainring::internal::ClusterFile;
@@ -96,7 +97,17 @@ fn add(args: &AddArgs) -> Result<(), String> {
     };
     let tuning = change.file.tuning();
     addresses.iter_mut().try_for_each(|it| zones::fit(it, None, (&change.file, tuning)))?;
-    if let Some(chain) = unstarted_chain(&change, &addresses, coordinators)? {
+    let is_same = |chain: u32| {
+        let nodes = Vec::from_iter(change.file.nodes_of(chain));
+        // Local ports differ from run to run.
+        let is_unsaved = is_local
+            && change.as_read.nodes_of(chain).next().is_none()
+            && nodes.len() == count
+            && nodes.iter().all(|node| node.directory(base_of(file)).exists());
+        let has_addresses = nodes.iter().map(|node| tuning.addresses(node)).eq(addresses.clone());
+        (is_unsaved || has_addresses) && change.file.coordinators(chain).len() == coordinators
+    };
+    if let Some(chain) = unstarted_chain(&change, is_same)? {
         say!("Chain {chain} has these nodes already, and is in {}.", quoted(file));
         say_next_steps(file, &change.file, chain, is_local);
         return Ok(());
@@ -115,15 +126,11 @@ fn add(args: &AddArgs) -> Result<(), String> {
 /// and it has no keys.
 fn unstarted_chain(
     change: &Change<'_>,
-    addresses: &[Addresses],
-    coordinators: usize,
+    is_same: impl Fn(u32) -> bool,
 ) -> Result<Option<u32>, String> {
     let file = &change.file;
-    let is_same = |chain: &u32| {
-        let own = file.nodes_of(*chain).map(|node| file.tuning().addresses(node));
-        own.eq(addresses.iter().cloned()) && file.coordinators(*chain).len() == coordinators
-    };
-    let Some(chain) = file.chains().skip(file.first_chains() as usize).find(is_same) else {
+    let Some(chain) = file.chains().skip(file.first_chains() as usize).find(|it| is_same(*it))
+    else {
         return Ok(None);
     };
     if file.nodes_of(chain).any(|node| change.known.answers(node.id)) {

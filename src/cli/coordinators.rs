@@ -59,11 +59,13 @@ pub fn run(args: &CoordinatorsArgs) -> Result<ExitCode, String> {
     };
     if let Some(number) = number.filter(|_| chains.len() > 1) {
         // A refusal for one chain must not come after another has changed.
-        for chain in &chains {
+        let check = |chain: &u32| {
             let group = Group::look(&cluster, *chain)?;
             group.needs_majority()?;
-            choose(&group, &named, number)?;
-        }
+            choose(&group, &named, number).map(drop)
+        };
+        let refusal = |why| format!("{why}. Nothing was changed; --chain names a single chain");
+        chains.iter().try_for_each(check).map_err(refusal)?;
     }
     for chain in chains {
         let mut group = Group::look(&cluster, chain)?;

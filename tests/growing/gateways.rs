@@ -56,6 +56,18 @@ fn an_interrupted_addition_of_a_chain_is_completed_by_repeating_it() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn an_interrupted_addition_of_a_local_chain_is_completed_too() {
+    let cluster = Cluster::start(1);
+    cluster.until_newest_level();
+    let before = std::fs::read_to_string(cluster.file()).unwrap();
+    assert!(cluster.operate("chains add --nodes 1").unwrap().contains("Chain 2 is in"));
+    chainring::config::write(&cluster.file(), &before).unwrap();
+    assert!(cluster.operate("chains add --nodes 1").unwrap().contains("Chain 2 has these nodes"));
+    assert!(cluster.operate("chains add --nodes 1").unwrap().contains("Chain 3 is in"));
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_old_file_of_a_stopped_cluster_does_not_bring_a_removed_chain_back() {
     let mut cluster = Cluster::start(1);
     cluster.until_newest_level();
