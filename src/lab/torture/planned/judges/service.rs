@@ -1,7 +1,7 @@
 //! Judges when nodes have to serve.
 
 use crate::lab::torture::planned::hosts::Host;
-use crate::lab::torture::planned::record::{Node, Record, Span, Target, View};
+use crate::lab::torture::planned::record::{Command, Node, Record, Span, Target, View};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -79,7 +79,7 @@ fn is_sound(record: &Record, node: &Node, span: Span) -> bool {
 }
 
 /// Returns whether a chain was recovered while an added one, for which it waits, lacked a node. It
-/// also waits for a chain whose removal it has missed.
+/// also waits for a chain whose removal it has missed, until the operator gives that up.
 fn awaits_missing_chain(record: &Record, span: Span) -> bool {
     let taken = |name: &'static str| {
         let before = record.commands.iter().filter(|it| it.span.began <= span.ended);
@@ -90,9 +90,11 @@ fn awaits_missing_chain(record: &Record, span: Span) -> bool {
         earlier.any(|node| node.host.ip().to_string() == *ip)
     };
     let mut options = taken("chains add").flat_map(|it| it.words.windows(2));
-    let is_missing = options.any(|it| it[0] == "--host" && !had_node(&it[1]))
-        || taken("chains remove").next().is_some();
-    taken("recover").next().is_some() && is_missing
+    let gives_up = |it: &Command| it.is("recover") && it.words.contains(&"--accept-loss".into());
+    let is_removing = taken("chains remove").next().is_some()
+        && record.commands.iter().any(|it| gives_up(it) && span.began < it.span.ended);
+    let is_missing = options.any(|it| it[0] == "--host" && !had_node(&it[1]));
+    taken("recover").next().is_some() && (is_missing || is_removing)
 }
 
 fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> bool {
