@@ -97,7 +97,8 @@ fn mutants_of_both_kinds_are_listed_and_run_by_name() {
     let list = run(&["check", "--mutants", "--list", "--json"]).stdout;
     let list: Vec<Value> = serde_json::from_slice(&list).expect("JSON");
     let of_components = chainring_proofs::components::all().into_iter().flat_map(|it| it.mutants);
-    assert_eq!(list.len(), Mechanism::ALL.len() + Rule::ALL.len() + of_components.count());
+    let of_actors = chainring_proofs::runs::AnyMutant::names();
+    assert_eq!(list.len(), of_actors.count() + of_components.count());
     let text = String::from_utf8(run(&["check", "--mutants", "--list"]).stdout).expect("text");
     for name in [Mechanism::DirtyForwarded.mutant(), Rule::OlderHeadRefused.mutant()] {
         let listed = list.iter().find(|it| it["mutant"] == name).expect("it is listed");

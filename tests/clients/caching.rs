@@ -96,9 +96,10 @@ fn a_client_sees_its_own_writes_until_its_leaving_node_closes_the_connection() {
     assert!(ask("HELLO 3\r\nCLIENT TRACKING ON").unwrap().contains("+OK"));
     thread::scope(|scope| {
         scope.spawn(|| cluster.operate("leave 3 --wait").unwrap());
-        while let Some((read, written)) = ask("GET k").zip(ask("INCR k")) {
+        while let (Some(read), Some(written), Some(later)) = (ask("GET k"), ask("INCR k"), ask(""))
+        {
             let is_acknowledged = written.lines().any(|line| line.starts_with(':'));
-            let heard = read + &written;
+            let heard = read + &written + &later;
             assert!(!is_acknowledged || heard.contains("invalidate"), "{heard}");
         }
     });

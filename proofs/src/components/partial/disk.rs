@@ -115,12 +115,12 @@ impl Model for SlowDisk {
         let start = |is_slow| {
             let states = self.0.start(&view(&[0, 1, REMOVED], &[COORDINATOR]));
             let mut world = World { states, is_slow, is_needed: false, syncing: None };
+            let heartbeat = coordinator::Msg::Heartbeat(Heartbeat { boot: 1, n: 1, epoch: 1 });
+            self.send(&mut world, vec![(0, COORDINATOR, Message::Views(heartbeat))]);
             let view = View { epoch: 2, ..view(&[0, 1], &[COORDINATOR]) };
             let install = Message::Views(coordinator::Msg::Install(Install { view }));
             let installs = [COORDINATOR, REMOVED].map(|dst| (COORDINATOR, dst, install.clone()));
             self.send(&mut world, installs.into());
-            let heartbeat = coordinator::Msg::Heartbeat(Heartbeat { boot: 1, n: 1, epoch: 2 });
-            self.send(&mut world, vec![(0, COORDINATOR, Message::Views(heartbeat))]);
             world
         };
         [false, true].map(start).into()
