@@ -33,14 +33,14 @@ an only member does not commit its log: 7 + 1 in ends-chain-alone, 10219 states
 retained entries forgotten in a crash: 9 + 1 in ends-grow, 211843 states
 no exchange with those held dead: 3 + 1 in ends-members, 4197 states
 rider kept in a new view: 17 + 5 in ends-ring-rider-move, 115200 states
-a gateway does not ask for views: 18 + 2 in ends-chain-told, 41864 states
+a gateway does not ask for views: 18 + 2 in ends-chain-told, 34812 states
 a gateway sends again in its first lane alone: 3 + 0 in ends-chain-lanes, 21 states
-a heartbeat of an older epoch gets no answer: 10 + 1 in ends-chain-told, 20932 states
+a heartbeat of an older epoch gets no answer: 10 + 1 in ends-chain-told, 17406 states
 a replica asks to join once: 2 + 0 in ends-grow-join, 1743 states
 a learner asks once: 4 + 0 in ends-grow, 278242 states
 a coordinator proposes once: 9 + 0 in ends-council, 31432 states
 an undecided vote is left undecided: 13 + 0 in ends-council-crash, 222364 states
-an old word keeps a node out: 5 + 4 in ends-council-return, 5850 states
+an old word keeps a node out: 5 + 4 in ends-council-return, 7928 states
 a gateway of a ring asks once: 1 + 0 in ends-ring, 224 states
 a gateway of a ring asks again in its first lane alone: 5 + 0 in ends-ring-lanes, 567 states
 a read waits for every replica: 5 + 1 in ends-ring-read, 125 states
