@@ -10,6 +10,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::thread;
+use std::time::Duration;
 
 const SETTING: &str = "answer-as-redis = true";
 
@@ -101,6 +102,8 @@ fn a_client_sees_its_own_writes_until_its_leaving_node_closes_the_connection() {
             let is_acknowledged = written.lines().any(|line| line.starts_with(':'));
             let heard = read + &written + &later;
             assert!(!is_acknowledged || heard.contains("invalidate"), "{heard}");
+            // A write that is under way at the removal waits until the connection is closed.
+            thread::sleep(Duration::from_millis(20));
         }
     });
 }
