@@ -2,6 +2,7 @@
 
 pub use crate::config::cluster_file::ClusterFile;
 pub use crate::config::user::user_table;
+pub use crate::members::remote::{Unconfirmed, relay_members, tell_members};
 
 use crate::local::processes::Processes;
 use std::process::ExitStatus;

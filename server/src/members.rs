@@ -17,7 +17,7 @@
 //! start takes a second longer while any other node is down.
 
 mod file;
-mod remote;
+pub(crate) mod remote;
 
 pub use remote::Remote;
 pub(crate) use remote::{Answer, Question};

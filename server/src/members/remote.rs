@@ -62,6 +62,22 @@ impl Answer {
     }
 }
 
+/// Why a node is not known to have taken a change of the members.
+#[derive(Debug)]
+pub enum Unconfirmed {
+    /// The node has refused it, for this reason.
+    Refused(String),
+    /// No answer was understood, so the change may still take effect.
+    Unanswered(String),
+}
+
+impl Unconfirmed {
+    fn why(self) -> String {
+        let (Self::Refused(why) | Self::Unanswered(why)) = self;
+        why
+    }
+}
+
 /// A running node that has answered a request. Methods block until its reply.
 #[derive(Clone, Debug)]
 pub struct Remote {
@@ -113,30 +129,43 @@ impl Remote {
     /// When it does not answer or refuses them. It refuses a node whose number another one has
     /// taken since it was asked, and the removal of a node that runs or is needed.
     pub fn tell(&self, members: &Members) -> Result<(), String> {
-        self.send(Question::Tell, members, PATIENCE)?
+        tell_members(self, members).map_err(Unconfirmed::why)
     }
 
     /// Forwards members that another node has already accepted.
     #[doc(hidden)]
     pub fn relay(&self, members: &Members) -> Result<(), String> {
-        // Earlier releases ignore `Relay`, and refuse no removal.
-        let told = self.send(Question::Tell, members, PATIENCE)?;
-        told.or_else(|_| self.send(Question::Relay, members, RELAY_TIMEOUT)?)
+        relay_members(self, members).map_err(Unconfirmed::why)
     }
 
-    /// Sends the members that the node lacks. The inner error is its refusal.
+    /// Sends the members that the node lacks.
     fn send(
         &self,
         question: fn(String) -> Question,
         members: &Members,
         timeout: Duration,
-    ) -> Result<Result<(), String>, String> {
-        let Some(news) = members.news_for(&self.members) else { return Ok(Ok(())) };
-        match ask(&self.requester, self.address, &question(news.to_text()), timeout)? {
-            Answer::Taken => Ok(Ok(())),
-            Answer::Refused(why) => Ok(Err(why)),
-            Answer::Page { .. } => Err(unexpected(self.address)),
+    ) -> Result<(), Unconfirmed> {
+        let Some(news) = members.news_for(&self.members) else { return Ok(()) };
+        let answer = ask(&self.requester, self.address, &question(news.to_text()), timeout);
+        match answer.map_err(Unconfirmed::Unanswered)? {
+            Answer::Taken => Ok(()),
+            Answer::Refused(why) => Err(Unconfirmed::Refused(why)),
+            Answer::Page { .. } => Err(Unconfirmed::Unanswered(unexpected(self.address))),
         }
+    }
+}
+
+/// Does [`Remote::tell`], with an error that tells a refusal from a missing answer.
+pub fn tell_members(node: &Remote, members: &Members) -> Result<(), Unconfirmed> {
+    node.send(Question::Tell, members, PATIENCE)
+}
+
+/// Like [`tell_members`], for members that another node has already accepted.
+pub fn relay_members(node: &Remote, members: &Members) -> Result<(), Unconfirmed> {
+    // Earlier releases ignore `Relay`, and refuse no removal.
+    match tell_members(node, members) {
+        Err(Unconfirmed::Refused(_)) => node.send(Question::Relay, members, RELAY_TIMEOUT),
+        told => told,
     }
 }
 

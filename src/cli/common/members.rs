@@ -7,7 +7,7 @@
 use super::file::{self, base_of};
 use chainring::address::Address;
 use chainring::config::{self, KEY_FILE, KeysError, NodeConfig};
-use chainring::internal::{ClusterFile, NOT_AGREED};
+use chainring::internal::{ClusterFile, NOT_AGREED, Unconfirmed, tell_members};
 use chainring::members::{Members, Remote};
 use chainring::status::NodeHealth;
 use chainring_commands::Level;
@@ -27,9 +27,6 @@ const LONGEST: Duration = Duration::from_secs(5);
 
 /// How long a node may still hear a peer that has stopped, with a margin.
 pub const UNTIL_SILENT: Duration = Duration::from_secs(5);
-
-/// How the error of [`Remote::tell`] begins if the node has neither taken nor refused a change.
-const NO_ANSWER: &str = "no node answers";
 
 /// The member lists of the cluster file and of the reachable nodes, merged.
 pub struct Known {
@@ -99,19 +96,15 @@ impl Known {
     fn tell(&self, members: &Members, has_removal: bool) -> Result<usize, String> {
         let Some(((id, first), others)) = self.answering.split_first() else { return Ok(0) };
         let start = Instant::now();
-        while let Err(why) = first.tell(members) {
-            let may_pass = has_removal || why.contains(NOT_AGREED);
+        while let Err(why) = tell_members(first, members) {
+            let lacks_voters = matches!(&why, Unconfirmed::Refused(it) if it.contains(NOT_AGREED));
+            let may_pass = has_removal || lacks_voters;
             if may_pass && start.elapsed() < UNTIL_SILENT {
                 std::thread::sleep(GRACE);
             } else if may_pass && others.iter().any(|(_, other)| other.tell(members).is_ok()) {
                 break;
-            } else if why.starts_with(NO_ANSWER) {
-                return Err(format!(
-                    "node {id} has not confirmed the change, and it may still take effect: run the \
-                     command again ({why})"
-                ));
             } else {
-                return Err(format!("node {id} does not take the change: {why}"));
+                return Err(unconfirmed(*id, why));
             }
         }
         Ok(self.relay(members))
@@ -230,6 +223,17 @@ impl<'a> Change<'a> {
         let gone: Vec<_> = self.file.nodes.iter().filter(is_gone).collect();
         gone.iter().for_each(|node| members.forget(node));
         (members, !gone.is_empty())
+    }
+}
+
+/// Describes for the user why node `id` is not known to have a change.
+pub fn unconfirmed(id: u32, why: Unconfirmed) -> String {
+    match why {
+        Unconfirmed::Refused(why) => format!("node {id} does not take the change: {why}"),
+        Unconfirmed::Unanswered(why) => format!(
+            "node {id} has not confirmed the change, and it may still take effect: run the \
+             command again ({why})"
+        ),
     }
 }
 

@@ -3,10 +3,10 @@
 
 use crate::cli::common::chains::{self, Refusal};
 use crate::cli::common::file;
-use crate::cli::common::members::Change;
+use crate::cli::common::members::{Change, unconfirmed};
 use crate::cli::common::moves::is_down_and_empty;
 use crate::cli::common::operations::Untaken;
-use chainring::internal::ClusterFile;
+use chainring::internal::{ClusterFile, relay_members};
 use chainring_commands::move_state::Status;
 use std::path::Path;
 
@@ -31,7 +31,7 @@ pub(super) fn remove(path: &Path, before: &ClusterFile, chain: u32) -> Result<us
     let mut remaining =
         change.known.answering.iter().filter(|it| rest.cluster().node(it.0).is_ok());
     let (id, first) = remaining.next().ok_or("no other chain's node has sent its list of nodes")?;
-    first.relay(&members).map_err(|why| format!("node {id} does not take the change: {why}"))?;
+    relay_members(first, &members).map_err(|why| unconfirmed(*id, why))?;
     let told = change.known.relay(&members);
     file::save(path, &rest).map(|()| told)
 }
