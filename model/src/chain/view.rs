@@ -165,9 +165,9 @@ impl View {
         }
     }
 
-    /// Returns the view for an operator's request to re-bootstrap, if the only member is suspected.
-    /// Its learner is dropped. If the learner itself is to be the source, that is all: it could
-    /// otherwise still begin to delete its data. The operator then asks it again.
+    /// Returns the view that an operator's request to re-bootstrap leads to, if the only member is
+    /// suspected. If the requested source is the learner, it may still begin to delete its data. So
+    /// this view only drops it as the learner, and the operator's next request re-bootstraps.
     fn rebootstrap(&self, suspects: &BTreeSet<Id>, reports: &BTreeMap<Id, Report>) -> Option<View> {
         let requested = |report| matches!(Reported::decode(report), Reported::Rebootstrap { .. });
         let (from, _) = reports.iter().find(|(_, report)| requested(*report))?;

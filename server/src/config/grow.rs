@@ -181,8 +181,9 @@ impl Cluster {
         Ok(Changes { added: owned(added), forgotten: owned(forgotten) })
     }
 
-    /// Returns the cluster without a node. Only a node that has joined shows that a chain has
-    /// coordinators, once its first ones are forgotten, so one must remain unless it `is_replaced`.
+    /// Returns the cluster without a node. A chain has coordinators if the file has one of its
+    /// first coordinators, or a node that has joined. The last such node can go only if it
+    /// `is_replaced`.
     ///
     /// # Errors
     /// When the node cannot be forgotten.
