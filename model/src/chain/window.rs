@@ -1,11 +1,13 @@
 //! The part of a replica's log that is not known to be committed.
 
+mod filter;
+
 use super::Entry;
-use crate::kv::{Effects, Key, OpId};
+use crate::kv::{Effects, Key, OpId, Value};
+use filter::{Filter, KeyHash};
 use stateright::actor::Id;
 use std::collections::btree_map::Entry::Occupied;
 use std::collections::{BTreeMap, VecDeque};
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::ops::RangeBounds;
 
@@ -15,10 +17,9 @@ use std::ops::RangeBounds;
 pub struct Window {
     /// The entries with their indexes, ascending. A key is *dirty* if one of them may write it.
     entries: VecDeque<(u64, Entry)>,
-    /// The short hash ([`mark`]) of each entry's key, in the same order. Reads search these hashes
-    /// linearly, which is fast and saves writes from maintaining a map. Batches need no hash: their
-    /// writes are sorted, and a window has few batches.
-    marks: VecDeque<u32>,
+    /// The filter of each entry, in the same order. A lookup passes over most entries by their
+    /// filters, and writes maintain no map of all keys.
+    filters: VecDeque<Filter>,
     /// The operation id and log index of the newest entry for each gateway and request slot.
     lanes: BTreeMap<(Id, u32), (OpId, u64)>,
     /// Total size of the entries' keys and values.
@@ -28,16 +29,17 @@ pub struct Window {
 impl Window {
     /// Appends an entry, whose index must exceed all others in the window.
     pub(super) fn push(&mut self, index: u64, entry: Entry) {
-        let (id, mark) = (entry.id, mark(&entry.key));
+        let id = entry.id;
+        let filter = Filter::of(&entry);
         self.bytes += entry.bytes();
         self.lanes.insert((id.gateway, id.lane), (id, index));
         match self.place(index) {
             Err(place) => {
                 self.entries.insert(place, (index, entry));
-                self.marks.insert(place, mark);
+                self.filters.insert(place, filter);
             }
             // Only a mutant replaces an entry without truncating the window first.
-            Ok(place) => (self.entries[place].1, self.marks[place]) = (entry, mark),
+            Ok(place) => (self.entries[place].1, self.filters[place]) = (entry, filter),
         }
     }
 
@@ -46,7 +48,7 @@ impl Window {
         self.entries.front().filter(|(lowest, _)| *lowest <= upto)?;
         let (index, entry) = self.entries.pop_front()?;
         let id = entry.id;
-        self.marks.pop_front();
+        self.filters.pop_front();
         self.bytes -= entry.bytes();
         if let Occupied(newest) = self.lanes.entry((id.gateway, id.lane))
             && newest.get().1 == index
@@ -121,18 +123,32 @@ impl Window {
         self.entries.iter().filter_map(|(index, entry)| Some((*index, entry.op.effects()?)))
     }
 
+    /// Returns the entries whose filters let the key pass, newest first.
+    fn candidates<'a>(&'a self, key: &Key) -> impl Iterator<Item = &'a (u64, Entry)> {
+        let mut hash = None;
+        let entries = self.filters.iter().zip(&self.entries).rev();
+        entries.filter_map(move |(filter, entry)| {
+            filter.may_have(*hash.get_or_insert_with(|| KeyHash::of(key))).then_some(entry)
+        })
+    }
+
+    /// Returns a batch's newest uncommitted write of a key, with the index of its entry.
+    pub(super) fn newest_write(&self, key: &Key) -> Option<(u64, Option<&Value>)> {
+        let mut entries = self.candidates(key);
+        entries.find_map(|(index, entry)| Some((*index, entry.op.effects()?.write(key)?)))
+    }
+
     /// Returns whether an uncommitted entry may write the key.
     pub fn is_dirty(&self, key: &Key) -> bool {
-        let mut own = None;
-        self.marks.iter().zip(&self.entries).any(|(it, (_, entry))| match entry.op.effects() {
+        self.candidates(key).any(|(_, entry)| match entry.op.effects() {
             Some(effects) => effects.write(key).is_some(),
-            None => *it == *own.get_or_insert_with(|| mark(key)) && entry.key == *key,
+            None => entry.key == *key,
         })
     }
 
     /// Returns whether an uncommitted entry from this gateway may write the key.
     pub(super) fn is_written_by(&self, gateway: Id, key: &Key) -> bool {
-        let mut own = self.entries.iter().filter(|(_, entry)| entry.id.gateway == gateway);
+        let mut own = self.candidates(key).filter(|(_, entry)| entry.id.gateway == gateway);
         own.any(|(_, entry)| entry.keys().any(|touched| touched == key))
     }
 
@@ -153,13 +169,6 @@ impl Window {
     pub(super) fn newest(&self, id: &OpId) -> Option<OpId> {
         self.lanes.get(&(id.gateway, id.lane)).map(|(newest, _)| *newest)
     }
-}
-
-/// Returns a short hash of a key, which saves most comparisons of whole keys.
-fn mark(key: &Key) -> u32 {
-    let mut hasher = DefaultHasher::new();
-    key[..].hash(&mut hasher);
-    hasher.finish() as u32
 }
 
 #[cfg(test)]
@@ -204,14 +213,13 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_has_the_mark_of_a_dirty_one_is_clean() {
-        let mut seen = BTreeMap::new();
-        let mut names = (0..).map(|number: u32| number.to_string());
-        let pair = |name: String| Some((seen.insert(mark(&name[..].into()), name.clone())?, name));
-        let (one, other) = names.find_map(pair).unwrap();
+    fn a_key_that_passes_the_filter_of_another_is_clean() {
         let mut window = Window::default();
-        window.push(4, entry(1, 0, 1, &one));
-        assert!(window.is_dirty(&one[..].into()) && !window.is_dirty(&other[..].into()));
+        window.push(4, entry(1, 0, 1, "a"));
+        let mut keys = (0..).map(|number: u32| Key::from(&number.to_string()[..]));
+        let other = keys.find(|key| window.candidates(key).count() == 1).unwrap();
+        assert!(window.is_dirty(&"a".into()) && !window.is_dirty(&other));
+        assert!(!window.is_written_by(7.into(), &other));
     }
 
     /// Only a mutant overwrites an entry without truncating the window first.

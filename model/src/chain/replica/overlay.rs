@@ -134,7 +134,7 @@ impl<S: Store<Key, Row>> Rows for Overlaid<'_, S> {
 
     fn get_with(&self, table: Table, key: &[u8], each: &mut dyn FnMut(u64, &[u8])) {
         let key = kv::Key::of(table, key.into());
-        match newest_write(self.window, &key) {
+        match self.window.newest_write(&key) {
             Some((index, Some(value))) => each(index, value),
             Some((_, None)) => {}
             None => self.state.store.get_with(&Key::Data(key), each),
@@ -182,11 +182,6 @@ fn copy(rows: &dyn Rows, range: Range<'_>, order: Order, limit: usize) -> Vec<Fo
         });
     }
     found
-}
-
-/// Returns the newest uncommitted write of a key, with the index of its entry.
-fn newest_write<'a>(window: &'a Window, key: &kv::Key) -> Option<(u64, Option<&'a Value>)> {
-    window.effects().rev().find_map(|(index, effects)| Some((index, effects.write(key)?)))
 }
 
 /// Takes the first key in `order` out of all layers, unless it comes after `upto`. Returns its
