@@ -1,6 +1,6 @@
 //! Anti-entropy: two members occasionally compare one page of their tables.
 
-use super::{Entry, GossipKind, Key, Member, PART, Part, Row, Status, Timer, table};
+use super::{Entry, GossipKind, Key, Member, MemberState, PART, Part, Row, Status, Timer, table};
 use crate::mechanism::Mechanisms;
 use crate::membership::msg::{Compare, Rows, Same, Tell};
 use crate::rule::{Keeps, Rule};
@@ -83,7 +83,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
     /// Starts the comparison of the next page with the next partner.
     pub(super) fn on_exchange(&self, id: Id, state: &mut Part<'_, S>, out: &mut Out<Self>) {
         let Exchange { is_joining, .. } = state.exchange;
-        let pause = if is_joining { &self.timeouts.join } else { &self.timeouts.exchange };
+        let is_urgent = is_joining || state.may_be_split_off();
+        let pause = if is_urgent { &self.timeouts.join } else { &self.timeouts.exchange };
         out.set_timer(Timer::Exchange, pause.clone());
         let Some(partner) = self.next_partner(id, state) else { return };
         let until = self.compare(id, state, partner, state.exchange.from, out);
@@ -156,5 +157,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         *(if is_dead { &mut exchange.dead } else { &mut exchange.partner }) = next;
         exchange.is_of_the_dead = !is_dead && of_dead.is_some();
         Some(next)
+    }
+}
+
+impl<S> MemberState<S> {
+    /// Returns whether as many members are dead as alive. That holds on one side of any split.
+    pub(super) fn may_be_split_off(&self) -> bool {
+        let dead = self.table.iter().filter(|(_, entry)| entry.status == Status::Dead);
+        dead.count() >= self.table.alive().count()
     }
 }

@@ -60,6 +60,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         }
         if gone {
             self.report(state, out);
+            if state.may_be_split_off() {
+                out.set_timer(Timer::Exchange, self.timeouts.join.clone());
+            }
         }
         refuted
     }

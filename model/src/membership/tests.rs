@@ -396,6 +396,23 @@ fn tables_are_compared_with_the_dead_every_other_time() {
 }
 
 #[test]
+fn tables_are_compared_often_while_half_of_the_members_are_dead() {
+    let Timeouts { join, exchange, .. } = Timeouts::default();
+    let mut member = Running::new(0, 0..5);
+    let start = member.state().start;
+    member.says(1, GossipKind::Same(Same { start, until: None }), Vec::new());
+    let mut pauses = |rumour| {
+        let told = member.is_told(1, rumour);
+        (sets(&told, Timer::Exchange), sets(&member.fires(Timer::Exchange), Timer::Exchange))
+    };
+    let seldom = (None, Some(exchange));
+    assert_eq!(pauses(entry(4, 1, Status::Left)), seldom);
+    assert_eq!(pauses(entry(3, 1, Status::Dead)), seldom);
+    assert_eq!(pauses(entry(2, 1, Status::Dead)), (Some(join.clone()), Some(join)));
+    assert_eq!(pauses(entry(2, 2, Status::Alive)), seldom);
+}
+
+#[test]
 fn leaving_is_final_until_the_next_start() {
     let mut member = Running::new(0, [1, 2]);
     let commands = member.hears(0, Msg::Leave);

@@ -36,7 +36,8 @@ pub struct Timeouts {
     pub retell: u32,
     /// Interval between comparisons of tables.
     pub exchange: Range<Duration>,
-    /// Interval between table comparisons during the first pass over the table after startup.
+    /// Interval between table comparisons during the first pass over the table after startup, and
+    /// while as many members are dead as alive.
     pub join: Range<Duration>,
     /// Interval at which the report of failed nodes is repeated.
     pub report: Range<Duration>,

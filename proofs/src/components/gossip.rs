@@ -79,7 +79,7 @@ impl Fault {
             Fault::Crash(_) | Fault::Leave(_) => (7000, 2000),
             Fault::Blip(_) => (2 * PERIOD, 2000),
             Fault::Cut(..) => (7000, 0),
-            Fault::Split(_) | Fault::Outage => (9000, 20_000),
+            Fault::Split(_) | Fault::Outage => (9000, 3000),
             Fault::Join => (0, 2000),
         }
     }
