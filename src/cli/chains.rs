@@ -12,7 +12,7 @@ use crate::cli::common::machines::{Machines, on_this_machine};
 use crate::cli::common::members::{Change, spread};
 use crate::cli::common::newcomer::add_chain;
 use crate::cli::common::zones;
-use crate::cli::common::{Where, plan};
+use crate::cli::common::{Where, directories, plan};
 use crate::cli::me;
 use chainring::config::{Addresses, Protocol};
 use chainring::internal::ClusterFile;
@@ -76,6 +76,7 @@ pub fn run(args: ChainsArgs) -> Result<ExitCode, String> {
 
 fn add(args: &AddArgs) -> Result<(), String> {
     let file = &args.cluster.file();
+    let base = base_of(file);
     let change = Change::begin(file)?;
     if change.file.protocol == Protocol::Chain {
         chains::await_gateways(&change.file)
@@ -99,26 +100,31 @@ fn add(args: &AddArgs) -> Result<(), String> {
     addresses.iter_mut().try_for_each(|it| zones::fit(it, None, (&change.file, tuning)))?;
     let is_same = |chain: u32| {
         let nodes = Vec::from_iter(change.file.nodes_of(chain));
+        let listed = || nodes.iter().map(|node| tuning.addresses(node));
         // Local ports differ from run to run.
-        let is_unsaved = is_local
-            && change.as_read.nodes_of(chain).next().is_none()
-            && nodes.len() == count
-            && nodes.iter().all(|node| node.directory(base_of(file)).exists());
-        let has_addresses = nodes.iter().map(|node| tuning.addresses(node)).eq(addresses.clone());
-        (is_unsaved || has_addresses) && change.file.coordinators(chain).len() == coordinators
+        let is_unfinished = is_local
+            && nodes.iter().all(|node| directories::is_unfinished(node, base))
+            && listed().map(|it| it.zone).eq(addresses.iter().map(|it| it.zone.clone()));
+        (is_unfinished || listed().eq(addresses.clone()))
+            && change.file.coordinators(chain).len() == coordinators
     };
     if let Some(chain) = unstarted_chain(&change, is_same)? {
         say!("Chain {chain} has these nodes already, and is in {}.", quoted(file));
         say_next_steps(file, &change.file, chain, is_local);
+        directories::finish(change.file.nodes_of(chain), base);
         return Ok(());
     }
     addresses.iter().try_for_each(|new| check_ports(&change.file, new))?;
     let grown = add_chain(file, &change.file, addresses, coordinators, is_local)?;
-    let told = change.commit(&grown)?;
     let chain = grown.chains().count() as u32;
+    if is_local {
+        grown.nodes_of(chain).try_for_each(|node| directories::begin_node(node, base))?;
+    }
+    let told = change.commit(&grown)?;
     say!("Chain {chain} is in {}. It has no keys yet.\n{}", quoted(file), spread(told));
     plan::copies(grown.cluster()).iter().for_each(|note| say!("note: {note}"));
     say_next_steps(file, &grown, chain, is_local);
+    directories::finish(grown.nodes_of(chain), base);
     Ok(())
 }
 

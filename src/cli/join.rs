@@ -1,9 +1,10 @@
 //! `chainring join`: adds a node to a cluster that may be running.
 
 use crate::cli::common::Where;
+use crate::cli::common::file::{base_of, quoted};
 use crate::cli::common::members::{Change, fetch, spread};
 use crate::cli::common::newcomer::{Added, Listen, Newcomer};
-use crate::cli::common::{chains, file::quoted, zones};
+use crate::cli::common::{chains, directories, zones};
 use crate::cli::leave::bring_back;
 use chainring::address::Address;
 use chainring::config::{NodeConfig, Protocol};
@@ -63,7 +64,9 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
     let change = Change::begin(file)?;
     let is_repeated = |node: &NodeConfig| {
         let Some(at) = change.known.members.addresses(node.id) else { return false };
-        args.udp.as_ref().map_or(change.as_read.node(node.id).is_err(), |udp| *udp == at.udp)
+        let is_unfinished = change.as_read.node(node.id).is_err()
+            || directories::is_unfinished(node, base_of(file));
+        args.udp.as_ref().map_or(is_unfinished, |udp| *udp == at.udp)
             && args.resp.as_ref().is_none_or(|resp| *resp == at.resp)
             && args.chain.is_none_or(|chain| chain == node.chain)
             && args.listen == Listen { udp_listen: at.udp_listen, resp_listen: at.resp_listen }

@@ -60,10 +60,15 @@ fn an_interrupted_addition_of_a_local_chain_is_completed_too() {
     let cluster = Cluster::start(1);
     cluster.until_newest_level();
     let before = std::fs::read_to_string(cluster.file()).unwrap();
-    assert!(cluster.operate("chains add --nodes 1").unwrap().contains("Chain 2 is in"));
+    let add = |more: &str| cluster.operate(&format!("chains add --nodes 1 {more}"));
+    assert!(add("--zone east").unwrap().contains("Chain 2 is in"));
+    // That is how a command leaves things if it is killed after it has told the nodes.
     chainring::config::write(&cluster.file(), &before).unwrap();
-    assert!(cluster.operate("chains add --nodes 1").unwrap().contains("Chain 2 has these nodes"));
-    assert!(cluster.operate("chains add --nodes 1").unwrap().contains("Chain 3 is in"));
+    std::fs::write(cluster.file().with_file_name("node-2/unfinished"), "").unwrap();
+    assert!(add("--coordinators 3").unwrap_err().contains("needs as many nodes"));
+    assert!(add("--zone west").unwrap().contains("Chain 3 is in"));
+    assert!(add("--zone east").unwrap().contains("Chain 2 has these nodes"));
+    assert!(add("--zone east").unwrap().contains("Chain 4 is in"));
 }
 
 #[test]

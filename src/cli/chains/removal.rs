@@ -74,7 +74,8 @@ pub fn run(args: &RemoveArgs) -> Result<(), String> {
             change.known.relay(&change.known.members)
         }
         Err(Untaken::NoMetadata) if !has_keys => {
-            compat::remove(file, cluster, chain).map_err(stays)?
+            let failed = |why| format!("the removal of chain {chain} is not complete: {why}");
+            compat::remove(file, cluster, chain).map_err(failed)?
         }
         Err(untaken) => return Err(stays(untaken.why())),
     };

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 /// cluster's number and the command.
 const CREATED_BY: &str = "created-by";
 
-/// Marks a directory of a new cluster on this machine, until the cluster file is written.
+/// Marks a directory of a new node on this machine, until its command has succeeded.
 const UNFINISHED: &str = "unfinished";
 
 /// Returns the data directories of a cluster's nodes, and all called `node-N` beside them.
@@ -110,9 +110,20 @@ pub fn begin_cluster(cluster: &Cluster, base: &Path) -> Result<(), String> {
     dirs.filter(|dir| entries(dir).next().is_none()).try_for_each(|dir| mark(&dir, UNFINISHED, ""))
 }
 
-/// Records that a new cluster has its file.
-pub fn finish_cluster(cluster: &Cluster, base: &Path) {
-    for node in &cluster.nodes {
+/// Records that the command which has created a node's stores may still be interrupted.
+pub fn begin_node(node: &NodeConfig, base: &Path) -> Result<(), String> {
+    mark(&node.directory(base), UNFINISHED, "")
+}
+
+/// Returns whether the command that created a node was interrupted, and the node has never run.
+pub fn is_unfinished(node: &NodeConfig, base: &Path) -> bool {
+    let dir = node.directory(base);
+    dir.join(UNFINISHED).exists() && !stores::were_opened(&dir)
+}
+
+/// Records that the command which has created these nodes has succeeded.
+pub fn finish<'a>(nodes: impl IntoIterator<Item = &'a NodeConfig>, base: &Path) {
+    for node in nodes {
         // If the marker stays, the node's journal shows that it is out of date.
         let _ = fs::remove_file(node.directory(base).join(UNFINISHED));
     }
