@@ -13,8 +13,6 @@ const PAUSE: u64 = 2000;
 
 /// Loads one library after the other until it is stopped.
 pub fn run(site: &Site<'_>, mut sessions: [Session<'_>; 2]) {
-    // A `FLUSH` without an answer can take effect between the next round's loads.
-    let mut may_be_flushed = false;
     for round in 1.. {
         sessions[0].pause(PAUSE);
         if !sessions[0].goes_on() {
@@ -33,7 +31,6 @@ pub fn run(site: &Site<'_>, mut sessions: [Session<'_>; 2]) {
         if let [Some(zero), Some(one)] = accepted {
             let finding = match (zero, one) {
                 (false, false) => Some(format!("both loads of a library fail: in round {round}")),
-                (true, true) if may_be_flushed => None,
                 (true, true) => Some(format!("both loads of a library succeed: in round {round}")),
                 _ => call(first, round, u64::from(one)),
             };
@@ -41,11 +38,8 @@ pub fn run(site: &Site<'_>, mut sessions: [Session<'_>; 2]) {
                 site.record().check(Judge::Plain, finding);
             }
         }
-        may_be_flushed = false;
-        let flush = redis::cmd("FUNCTION").arg("FLUSH").clone();
-        while first.goes_on() && first.ask(&flush, |_| Some(())).and_then(|it| it.1).is_none() {
-            may_be_flushed = true;
-        }
+        // A command without an answer can take effect in a later round, so this is no `FLUSH`.
+        first.ask(redis::cmd("FUNCTION").arg("DELETE").arg(format!("lib{round}")), |_| Some(()));
     }
 }
 

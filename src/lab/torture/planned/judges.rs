@@ -4,7 +4,7 @@ mod effects;
 mod expectations;
 mod service;
 
-use super::record::{Judge, Node, Record, Span, Target, View};
+use super::record::{Command, Judge, Node, Record, Span, Target, View};
 use std::time::Duration;
 
 pub use service::{STEADY, has_steady_verdict};
@@ -51,13 +51,15 @@ fn views_stop_changing(record: &Record) -> Vec<Option<String>> {
         let most = record.views.values().filter_map(count).max().filter(|it| *it > LATE_VIEWS)?;
         Some(format!("views keep changing: {most} from {:.1?} to {:.1?}", span.began, span.ended))
     };
-    // Coordinators of an earlier release guess the zone of a new node, and disagree about it.
+    // Coordinators of an earlier release keep the zones that they started with, and guess those of
+    // new nodes. So they disagree with any that has started later.
     let has_guesses = |span: &Span| {
         let is_new = |node: &Node| {
             record.opened.is_some_and(|at| (at..span.ended).contains(&node.listed.began))
         };
+        let moves = |it: &Command| it.is("move") && it.span.began < span.ended;
         record.earlier_zones.is_some_and(|it| it.overlaps(*span))
-            && record.nodes.values().any(is_new)
+            && (record.nodes.values().any(is_new) || record.commands.iter().any(moves))
     };
     spans.filter(|it| is_calm(it) && !has_guesses(it)).map(late_views).collect()
 }

@@ -91,7 +91,12 @@ fn finish_commands(site: &Site<'_>) -> Result<(), String> {
     if site.record().opened.is_none() {
         heal(site, Judge::Settles, "before the restore")?;
         let host = site.running().last().copied().unwrap_or(Host::MAIN);
-        commands::run(site, host, &format!("restore {SAVED} --into cluster.toml"))?;
+        let last = commands::run(site, host, &format!("restore {SAVED} --into cluster.toml"))?;
+        // A restore can be killed when it has written everything. Then all keys must be there.
+        let was_killed = all.iter().any(|it| it.is("restore") && it.code.is_none());
+        if was_killed && last.is_some_and(|it| it.output.contains("the cluster has keys")) {
+            site.record().opened = Some(site.now());
+        }
     }
     if site.record().opened.is_none() {
         site.fail(Judge::Commands, "an interrupted restore cannot be finished".into());
