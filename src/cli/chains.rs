@@ -103,7 +103,7 @@ fn add(args: &AddArgs) -> Result<(), String> {
         let listed = || nodes.iter().map(|node| tuning.addresses(node));
         // Local ports differ from run to run.
         let is_unfinished = is_local
-            && nodes.iter().all(|node| directories::is_unfinished(node, base))
+            && nodes.iter().any(|node| directories::is_being_added(node, base))
             && listed().map(|it| it.zone).eq(addresses.iter().map(|it| it.zone.clone()));
         (is_unfinished || listed().eq(addresses.clone()))
             && change.file.coordinators(chain).len() == coordinators
@@ -111,20 +111,20 @@ fn add(args: &AddArgs) -> Result<(), String> {
     if let Some(chain) = unstarted_chain(&change, is_same)? {
         say!("Chain {chain} has these nodes already, and is in {}.", quoted(file));
         say_next_steps(file, &change.file, chain, is_local);
-        directories::finish(change.file.nodes_of(chain), base);
+        change.file.nodes_of(chain).for_each(|node| directories::finish_adding(node, base));
         return Ok(());
     }
     addresses.iter().try_for_each(|new| check_ports(&change.file, new))?;
     let grown = add_chain(file, &change.file, addresses, coordinators, is_local)?;
     let chain = grown.chains().count() as u32;
     if is_local {
-        grown.nodes_of(chain).try_for_each(|node| directories::begin_node(node, base))?;
+        grown.nodes_of(chain).try_for_each(|node| directories::begin_adding(node, base))?;
     }
     let told = change.commit(&grown)?;
     say!("Chain {chain} is in {}. It has no keys yet.\n{}", quoted(file), spread(told));
     plan::copies(grown.cluster()).iter().for_each(|note| say!("note: {note}"));
     say_next_steps(file, &grown, chain, is_local);
-    directories::finish(grown.nodes_of(chain), base);
+    grown.nodes_of(chain).for_each(|node| directories::finish_adding(node, base));
     Ok(())
 }
 

@@ -65,9 +65,10 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
     let is_repeated = |node: &NodeConfig| {
         let Some(at) = change.known.members.addresses(node.id) else { return false };
         let is_unfinished = change.as_read.node(node.id).is_err()
-            || directories::is_unfinished(node, base_of(file));
+            || directories::is_being_added(node, base_of(file));
         args.udp.as_ref().map_or(is_unfinished, |udp| *udp == at.udp)
             && args.resp.as_ref().is_none_or(|resp| *resp == at.resp)
+            && (args.zone.is_none() || args.zone == at.zone)
             && args.chain.is_none_or(|chain| chain == node.chain)
             && args.listen == Listen { udp_listen: at.udp_listen, resp_listen: at.resp_listen }
     };

@@ -48,7 +48,9 @@ pub fn run(args: &ReplaceArgs) -> Result<ExitCode, String> {
     let Added { node, told, .. } = if change.has_removed(id) {
         let is_repeated = |node: &NodeConfig| {
             change.known.members.addresses(node.id).is_some_and(|at| {
-                args.udp.iter().all(|it| *it == at.udp) && args.resp.iter().all(|it| *it == at.resp)
+                args.udp.iter().all(|it| *it == at.udp)
+                    && args.resp.iter().all(|it| *it == at.resp)
+                    && (args.zone.is_none() || args.zone == at.zone)
             })
         };
         Added::earlier(&file, &change, &command(id), is_repeated).ok_or(format!(

@@ -64,11 +64,24 @@ fn an_interrupted_addition_of_a_local_chain_is_completed_too() {
     assert!(add("--zone east").unwrap().contains("Chain 2 is in"));
     // That is how a command leaves things if it is killed after it has told the nodes.
     chainring::config::write(&cluster.file(), &before).unwrap();
-    std::fs::write(cluster.file().with_file_name("node-2/unfinished"), "").unwrap();
+    std::fs::write(cluster.file().with_file_name("node-2/being-added"), "").unwrap();
     assert!(add("--coordinators 3").unwrap_err().contains("needs as many nodes"));
     assert!(add("--zone west").unwrap().contains("Chain 3 is in"));
     assert!(add("--zone east").unwrap().contains("Chain 2 has these nodes"));
     assert!(add("--zone east").unwrap().contains("Chain 4 is in"));
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn an_interrupted_join_is_completed_only_by_one_with_its_zone() {
+    let cluster = Cluster::start(1);
+    cluster.until_newest_level();
+    let join = |zone: &str| cluster.operate(&format!("join --zone {zone}")).unwrap();
+    assert!(join("east").contains("node 2 is in"));
+    std::fs::write(cluster.file().with_file_name("node-2/being-added"), "").unwrap();
+    assert!(join("west").contains("node 3 is in"));
+    assert!(join("east").contains("node 2 is in"));
+    assert!(join("east").contains("node 4 is in"));
 }
 
 #[test]

@@ -13,8 +13,12 @@ use std::path::{Path, PathBuf};
 /// cluster's number and the command.
 const CREATED_BY: &str = "created-by";
 
-/// Marks a directory of a new node on this machine, until its command has succeeded.
+/// Marks a directory of a new cluster on this machine, until the cluster file is written.
 const UNFINISHED: &str = "unfinished";
+
+/// Marks a directory of a node that is added to a cluster, until its command has succeeded. Running
+/// nodes may know of its stores, so they are never removed for this marker.
+const BEING_ADDED: &str = "being-added";
 
 /// Returns the data directories of a cluster's nodes, and all called `node-N` beside them.
 pub fn all(cluster: &Cluster, base: &Path) -> BTreeSet<PathBuf> {
@@ -80,8 +84,7 @@ pub fn is_incomplete(cluster: &Cluster, dir: &Path) -> bool {
 
 /// Records that a node is about to use its stores.
 pub fn claim(dir: &Path) {
-    // If the marker stays, the node's journal shows that it is out of date.
-    let _ = fs::remove_file(dir.join(CREATED_BY));
+    unmark(dir, CREATED_BY);
 }
 
 /// Returns the member list in a directory whose stores are complete and were never opened.
@@ -110,21 +113,28 @@ pub fn begin_cluster(cluster: &Cluster, base: &Path) -> Result<(), String> {
     dirs.filter(|dir| entries(dir).next().is_none()).try_for_each(|dir| mark(&dir, UNFINISHED, ""))
 }
 
-/// Records that the command which has created a node's stores may still be interrupted.
-pub fn begin_node(node: &NodeConfig, base: &Path) -> Result<(), String> {
-    mark(&node.directory(base), UNFINISHED, "")
+/// Records that a new cluster has its file.
+pub fn finish_cluster(cluster: &Cluster, base: &Path) {
+    cluster.nodes.iter().for_each(|node| unmark(&node.directory(base), UNFINISHED));
 }
 
-/// Returns whether the command that created a node was interrupted, and the node has never run.
-pub fn is_unfinished(node: &NodeConfig, base: &Path) -> bool {
+/// Records that the command which adds a node may still be interrupted.
+pub fn begin_adding(node: &NodeConfig, base: &Path) -> Result<(), String> {
+    mark(&node.directory(base), BEING_ADDED, "")
+}
+
+/// Returns whether the command that added a node was interrupted, and the node has never run.
+pub fn is_being_added(node: &NodeConfig, base: &Path) -> bool {
     let dir = node.directory(base);
-    dir.join(UNFINISHED).exists() && !stores::were_opened(&dir)
+    dir.join(BEING_ADDED).exists() && !stores::were_opened(&dir)
 }
 
-/// Records that the command which has created these nodes has succeeded.
-pub fn finish<'a>(nodes: impl IntoIterator<Item = &'a NodeConfig>, base: &Path) {
-    for node in nodes {
-        // If the marker stays, the node's journal shows that it is out of date.
-        let _ = fs::remove_file(node.directory(base).join(UNFINISHED));
-    }
+/// Records that the command which adds a node has succeeded.
+pub fn finish_adding(node: &NodeConfig, base: &Path) {
+    unmark(&node.directory(base), BEING_ADDED);
+}
+
+/// Removes a marker. If it stays, the node's journal shows that it is out of date.
+fn unmark(dir: &Path, name: &str) {
+    let _ = fs::remove_file(dir.join(name));
 }

@@ -73,7 +73,7 @@ impl Added {
                 && is_wanted(node)
         })?;
         let told = change.known.relay(&change.known.members);
-        directories::finish([node], base_of(file));
+        directories::finish_adding(node, base_of(file));
         Some(Added { cluster: cluster.clone(), node: node.clone(), told })
     }
 }
@@ -112,11 +112,11 @@ impl Newcomer {
             node.store = Some(directories::create_stores(&draft, &node, base, command)?);
         }
         let grown = before.with_node(&node, addresses).map_err(wrong)?;
-        directories::begin_node(&node, base)?;
+        directories::begin_adding(&node, base)?;
         let told = change.commit(&grown).map_err(|why| {
             format!("{why}. The next attempt reuses or removes the stores in {}", dir.display())
         })?;
-        directories::finish([&node], base);
+        directories::finish_adding(&node, base);
         let node = grown.cluster().node(node.id).map_err(wrong)?.clone();
         Ok(Added { cluster: grown, node, told })
     }

@@ -301,7 +301,7 @@ impl Draft {
         }
         write(&file, &cluster.to_text_with(&tuning))
             .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
-        directories::finish(&cluster.nodes, dir);
+        directories::finish_cluster(&cluster, dir);
         load(&file)
     }
 }
