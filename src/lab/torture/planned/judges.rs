@@ -57,7 +57,10 @@ fn views_stop_changing(record: &Record) -> Vec<Option<String>> {
         let is_new = |node: &Node| {
             record.opened.is_some_and(|at| (at..span.ended).contains(&node.listed.began))
         };
-        let moves = |it: &Command| it.is("move") && it.span.began < span.ended;
+        let moves = |it: &Command| {
+            let has_zone = it.is("move") && it.after("--zone").is_some();
+            has_zone && it.span.began < span.ended && !record.is_refused(it)
+        };
         record.earlier_zones.is_some_and(|it| it.overlaps(*span))
             && (record.nodes.values().any(is_new) || record.commands.iter().any(moves))
     };
