@@ -229,9 +229,11 @@ impl<'a> Change<'a> {
 /// Describes for the user why node `id` is not known to have a change.
 pub fn unconfirmed(id: u32, why: Unconfirmed) -> String {
     match why {
-        Unconfirmed::Refused(why) if why.contains(NOT_AGREED) => format!("node {id} says: {why}"),
-        Unconfirmed::Refused(why) => format!("node {id} does not take the change: {why}"),
-        Unconfirmed::Unanswered(why) => format!(
+        Unconfirmed::Refused(why) if !why.contains(NOT_AGREED) => {
+            format!("node {id} does not take the change: {why}")
+        }
+        // Voters that do not answer now may have accepted an earlier attempt.
+        Unconfirmed::Refused(why) | Unconfirmed::Unanswered(why) => format!(
             "node {id} has not confirmed the change, and it may still take effect: run the \
              command again ({why})"
         ),
