@@ -45,6 +45,13 @@ pub fn run(args: &ReplaceArgs) -> Result<ExitCode, String> {
     };
     let id = args.id;
     let change = Change::begin(&file)?;
+    // The other nodes do not read a fetched file, and would never learn of the removal.
+    if let Some(from) = args.from.as_ref().filter(|_| change.known.answering.is_empty()) {
+        return Err(format!(
+            "nothing was replaced: {from} has sent its cluster file, but no node answers at the \
+             addresses in it. Check the network, and run the command again"
+        ));
+    }
     let Added { node, told, .. } = if change.has_removed(id) {
         let is_repeated = |node: &NodeConfig| {
             change.known.members.addresses(node.id).is_some_and(|at| {

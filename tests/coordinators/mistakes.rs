@@ -93,6 +93,31 @@ fn the_last_copy_of_a_write_is_not_replaced() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_replacement_on_another_machine_fails_if_it_can_tell_no_node() {
+    let mut cluster = Cluster::of(Protocol::Ring, 3);
+    until_healthy(&cluster, "3 of 3 nodes");
+    cluster.kill(2);
+    let elsewhere = tempfile::tempdir().unwrap();
+    let copy = elsewhere.path().join("cluster.toml");
+    let key = cluster.file().with_file_name("cluster.key");
+    fs::copy(key, copy.with_file_name("cluster.key")).unwrap();
+    let silent = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
+    let nodes = file(&cluster).nodes;
+    let unreachable = nodes.iter().zip(&silent).fold(text(&cluster), |text, (node, socket)| {
+        let [old, new] =
+            [node.udp, socket.local_addr().unwrap()].map(|it| format!("udp = \"{it}\""));
+        text.replace(&old, &new)
+    });
+    fs::write(&copy, unreachable).unwrap();
+    let from = nodes[0].udp.to_string();
+    let done = run(&["replace", "3", "--from", &from, "--config", copy.to_str().unwrap()]);
+    let said = String::from_utf8_lossy(&done.stderr);
+    assert!(!done.status.success() && said.contains("nothing was replaced"), "{said}");
+    assert!(File::read(&copy).unwrap().node(3).is_ok());
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn nodes_refuse_to_give_up_a_peer_that_they_hear() {
     let cluster = Cluster::of(Protocol::Ring, 3);
     until_healthy(&cluster, "3 of 3 nodes");
