@@ -12,6 +12,7 @@ use chainring::members::{Members, Remote};
 use chainring::status::NodeHealth;
 use chainring_commands::Level;
 use chainring_runtime::transport::Requester;
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -96,15 +97,20 @@ impl Known {
     fn tell(&self, members: &Members, has_removal: bool) -> Result<usize, String> {
         let Some(((id, first), others)) = self.answering.split_first() else { return Ok(0) };
         let start = Instant::now();
-        while let Err(why) = tell_members(first, members) {
-            let lacks_voters = matches!(&why, Unconfirmed::Refused(it) if it.contains(NOT_AGREED));
-            let may_pass = has_removal || lacks_voters;
+        // An attempt whose outcome is open can take effect after a later one was refused.
+        let is_open = Cell::new(false);
+        let tell = |node: &Remote| {
+            let told = tell_members(node, members);
+            told.inspect_err(|why| is_open.set(is_open.get() || may_take_effect(why)))
+        };
+        while let Err(why) = tell(first) {
+            let may_pass = has_removal || lacks_voters(&why);
             if may_pass && start.elapsed() < UNTIL_SILENT {
                 std::thread::sleep(GRACE);
-            } else if may_pass && others.iter().any(|(_, other)| other.tell(members).is_ok()) {
+            } else if may_pass && others.iter().any(|(_, other)| tell(other).is_ok()) {
                 break;
             } else {
-                return Err(unconfirmed(*id, why));
+                return Err(explain(*id, why, is_open.get()));
             }
         }
         Ok(self.relay(members))
@@ -226,18 +232,29 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Describes for the user why node `id` is not known to have a change.
+/// Describes for the user why node `id` is not known to have a change, after a single attempt.
 pub fn unconfirmed(id: u32, why: Unconfirmed) -> String {
-    match why {
-        Unconfirmed::Refused(why) if !why.contains(NOT_AGREED) => {
-            format!("node {id} does not take the change: {why}")
-        }
-        // Voters that do not answer now may have accepted an earlier attempt.
-        Unconfirmed::Refused(why) | Unconfirmed::Unanswered(why) => format!(
+    let is_open = may_take_effect(&why);
+    explain(id, why, is_open)
+}
+
+fn explain(id: u32, why: Unconfirmed, is_open: bool) -> String {
+    let (Unconfirmed::Refused(why) | Unconfirmed::Unanswered(why)) = why;
+    match is_open {
+        true => format!(
             "node {id} has not confirmed the change, and it may still take effect: run the \
              command again ({why})"
         ),
+        false => format!("node {id} does not take the change: {why}"),
     }
+}
+
+fn lacks_voters(why: &Unconfirmed) -> bool {
+    matches!(why, Unconfirmed::Refused(why) if why.contains(NOT_AGREED))
+}
+
+fn may_take_effect(why: &Unconfirmed) -> bool {
+    matches!(why, Unconfirmed::Unanswered(_)) || lacks_voters(why)
 }
 
 /// Describes for the user how far a change has spread, given that `told` nodes accepted it.
