@@ -72,7 +72,8 @@ pub enum Unconfirmed {
 }
 
 impl Unconfirmed {
-    fn why(self) -> String {
+    /// Returns the reason as a sentence.
+    pub fn why(self) -> String {
         let (Self::Refused(why) | Self::Unanswered(why)) = self;
         why
     }

@@ -205,7 +205,22 @@ impl<'a> Change<'a> {
         self.check_readable(newer)?;
         let (members, has_removal) = self.members_of(newer);
         let told = self.known.tell(&members, has_removal)?;
-        file::save(self.path, newer).map(|()| told)
+        let rebased = (told > 0).then(|| self.rebased(newer)).flatten();
+        file::save(self.path, rebased.as_ref().unwrap_or(newer)).map(|()| told)
+    }
+
+    /// Returns a newer file as it would be if this command had begun after those that have added or
+    /// removed nodes meanwhile, if there are any. The order matters, because a removal may write
+    /// `min-copies`, which then holds for a chain that is added later.
+    fn rebased(&self, newer: &ClusterFile) -> Option<ClusterFile> {
+        let now = Known::within(self.path, newer, GRACE).members;
+        if newer.with_members(&now).ok()?.nodes == newer.nodes {
+            return None;
+        }
+        let mut earlier = self.file.members();
+        let removed = newer.nodes.iter().filter(|node| now.has_forgotten(node));
+        removed.for_each(|node| earlier.forget(node));
+        self.file.with_members(&earlier).and_then(|file| file.with_members(&now)).ok()
     }
 
     /// Refuses a newer file that a running node of an earlier release could not read.
@@ -239,7 +254,7 @@ pub fn unconfirmed(id: u32, why: Unconfirmed) -> String {
 }
 
 fn explain(id: u32, why: Unconfirmed, is_open: bool) -> String {
-    let (Unconfirmed::Refused(why) | Unconfirmed::Unanswered(why)) = why;
+    let why = why.why();
     match is_open {
         true => format!(
             "node {id} has not confirmed the change, and it may still take effect: run the \
