@@ -52,6 +52,8 @@ fn lines() -> Vec<String> {
         "XGROUP CREATE trimmed readers 0",
         "XREADGROUP GROUP readers ann STREAMS trimmed >",
         "XTRIM trimmed MAXLEN 0",
+        // As in a stream from Redis 6, the count lacks the message that was trimmed.
+        "XSETID trimmed 5-5 ENTRIESADDED 0",
         "SELECT 15",
         "SET plain other",
         "RPUSH queue only",

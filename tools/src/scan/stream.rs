@@ -40,7 +40,7 @@ pub(super) fn copy(
     }
     let options = [("ENTRIESADDED", "entries-added"), ("MAXDELETEDID", "max-deleted-entry-id")];
     let set_id = [&b"XSETID"[..], key, &last];
-    stream.write_with(&set_id, &info, &options)?;
+    stream.write_with(&set_id, &written.counted_in(info.clone()), &options)?;
     groups.iter().try_for_each(|group| stream.write_group(group))?;
     if !written.placeholders.is_empty() {
         stream.remove_placeholders(&written)?;
@@ -73,6 +73,18 @@ struct Written {
     placeholders: Vec<u128>,
     /// How many of those come before the first entry.
     leading: usize,
+}
+
+impl Written {
+    /// Returns a stream's fields, with `entries-added` raised to the number of written entries,
+    /// since `XSETID` refuses less. A stream from Redis 6 does not count its deleted messages.
+    fn counted_in(&self, mut info: Info) -> Info {
+        let length = (self.entries + self.placeholders.len() as u64) as i64;
+        if let Some(Value::Int(added)) = info.get_mut("entries-added") {
+            *added = length.max(*added);
+        }
+        info
+    }
 }
 
 struct Stream<'a, W: ?Sized> {
