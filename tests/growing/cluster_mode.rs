@@ -134,8 +134,13 @@ fn each_master_takes_a_change_of_functions_and_status_names_a_difference() {
     for (line, reply) in [("FUNCTION DELETE l", "OK"), (load, "l")] {
         [1, 0].into_iter().for_each(|node| assert_eq!(ask(&cluster, node, line), reply));
     }
+    let other = load.replace("function()~end", "function()~return~2~end");
+    assert_eq!(ask(&cluster, 0, &other), "l");
+    assert_eq!(ask(&cluster, 1, &other), "-ERR Library 'l' already exists");
     let said = cluster.operate("chains move --to 1 --slots 0-99 --force").unwrap();
     assert!(said.contains("must reconnect"), "{said}");
+    let code = ask(&cluster, 0, "FUNCTION LIST WITHCODE");
+    assert!(code.contains("function() end"), "a refused load has replaced the library: {code}");
 }
 
 #[test]
