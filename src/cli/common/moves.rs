@@ -1,7 +1,7 @@
 //! Has a cluster move keys between chains, and waits for that. The nodes do the work, so it goes on
 //! if this program ends.
 
-use super::chains;
+use super::chains::{self, Refusal};
 use super::operations::{Submission, Submitted, UNKNOWN_REPLY, Untaken};
 use super::plural::count;
 use bytesize::ByteSize;
@@ -149,7 +149,7 @@ pub fn ordered(status: &ChainsStatus) -> Option<&Plan> {
 /// Asks the nodes until `look` finds something.
 ///
 /// # Errors
-/// When no node answers for long.
+/// When no node answers for long, or the user may not ask.
 pub fn wait<T>(
     cluster: &ClusterFile,
     mut look: impl FnMut(&ChainsStatus) -> Option<T>,
@@ -164,6 +164,9 @@ pub fn wait<T>(
                         silent.map(|chain| format!("chain {} does not answer", chain + 1))
                     }
                 }
+            }
+            Err(Refusal::Error(code, why)) if code == "NOPERM" || code == "NOAUTH" => {
+                return Err(why);
             }
             Err(refusal) => Some(refusal.why()),
         };
