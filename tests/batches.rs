@@ -144,6 +144,20 @@ fn a_node_above_maxmemory_refuses_what_adds_data() {
     operator.is("CONFIG SET maxmemory 100gb; SET k 2", "OK; OK");
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn sustained_writes_do_not_grow_the_journal_towards_maxmemory() {
+    let cluster = Cluster::start(1);
+    let mut client = Client::of(&cluster, 0);
+    client.is("CONFIG SET maxmemory 500mb", "OK");
+    let write = format!("SET k {}", "v".repeat(256 << 10));
+    (0..1600).for_each(|_| client.is(&write, "OK"));
+    let files = std::fs::read_dir(cluster.dir.path().join("node-1/journal")).unwrap();
+    let longest = files.map(|file| file.unwrap().metadata().unwrap().len()).max();
+    assert!(longest < Some(40 << 20), "{longest:?}");
+}
+
 #[test]
 fn keys_expire_unread_and_survive_a_change_of_head_until_then() {
     let mut cluster = Cluster::start(3);

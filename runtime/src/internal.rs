@@ -10,6 +10,7 @@ use std::path::PathBuf;
 
 pub use crate::driver::changes::ActorList;
 pub use crate::filesystem::create_dir_durably;
+pub use crate::journal::plan::note_memory_limit;
 pub use crate::journal::store_list::StoreList;
 
 /// Adds or replaces the routes to an actor and to its client, while the table is in use.

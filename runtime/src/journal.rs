@@ -70,7 +70,7 @@ mod checkpoint;
 mod direct;
 mod file;
 mod part;
-mod plan;
+pub(crate) mod plan;
 mod pressure;
 mod recovery;
 mod slices;

@@ -13,6 +13,7 @@
 //!
 //! - A store is *large*: its leaves take more than 32 MiB.
 //! - Files still fill within eight seconds. They double up to 128 MiB, until one lasts a minute.
+//!   That ends at a sixteenth of `maxmemory`, above which a node refuses writes.
 //!
 //! With at least 1 GiB of room, a checkpoint then waits until a file is full, four seconds pass
 //! without a write, or 256 seconds in all. A node that stops gives it two seconds, and replays the
@@ -33,6 +34,7 @@
 //! over half of the space left, and the other file cannot take it. That adds at most an eighth of
 //! `memory`, a sixteenth of the free space, or 256 MiB.
 
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 /// How many times its usual length a journal file may take. A start reads both files, and two of
@@ -55,6 +57,16 @@ const MIN_WRITES: u64 = 16 << 10;
 /// Free space that a large store needs per write in a journal file: a new and a replaced page for
 /// each of the two files, doubled as a margin.
 const SPACE_PER_WRITE: u64 = 8 * 4096;
+
+/// The longest file that the rate of writes may ask for. It is shared by all journals of a process,
+/// as the memory is.
+static MAX_DEMAND: AtomicUsize = AtomicUsize::new(usize::MAX);
+
+/// Keeps the rate of writes from growing the journals of this process towards a limit of its
+/// resident memory.
+pub fn note_memory_limit(bytes: Option<usize>) {
+    MAX_DEMAND.store(bytes.unwrap_or(usize::MAX) / (4 * MEMORY_PER_BYTE), Relaxed);
+}
 
 /// The size of checkpoints.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -104,7 +116,7 @@ impl Plan {
         let is_large = leaves > usual as u64;
         let space = (room.min(disk) / SPACE_PER_BYTE) as usize;
         let allowed = (memory / MEMORY_PER_BYTE).min(space);
-        let wanted = demand.0.max((leaves / 2) as usize);
+        let wanted = demand.0.min(MAX_DEMAND.load(Relaxed)).max((leaves / 2) as usize);
         let wanted = wanted.min(allowed).clamp(usual, usual * MAX_GROWTH);
         let quarters = wanted / (usual / 4);
         let mut writes = USUAL_WRITES / 4 * quarters as u64;

@@ -2,6 +2,7 @@
 
 use crate::mutex::lock;
 use chainring_commands::Reply;
+use chainring_runtime::internal::note_memory_limit;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -28,6 +29,7 @@ impl MemoryLimit {
 
     pub fn set(&self, bytes: u64) {
         self.bytes.store(bytes, Relaxed);
+        note_memory_limit(usize::try_from(bytes).ok().filter(|bytes| *bytes > 0));
     }
 
     /// Parses a limit such as `512mb`.
