@@ -4,9 +4,10 @@
 //! would miss messages. A subscription starts or ends only after the messages that were
 //! acknowledged before the command are delivered, and is confirmed when the other nodes know of it.
 //!
-//! Every node accepts subscriptions to Sentinel's event channels. Sentinel clients subscribe to
-//! them, and some reconnect every few seconds if that fails. Only `+switch-master` has messages,
-//! which the [connection](crate::resp::connection) generates itself.
+//! Every node accepts subscriptions to Sentinel's event channels, and to patterns such as
+//! `[-+]sdown` that only list them. Sentinel clients subscribe to them, and some wait or reconnect
+//! until that succeeds. Only `+switch-master` has messages, which the
+//! [connection](crate::resp::connection) generates itself.
 //!
 //! Some of them use `PSUBSCRIBE *`, as an ordinary subscriber may. With several chains, that is
 //! accepted even if a chain is down. If it may then miss messages, its connection is closed once a
@@ -17,7 +18,7 @@
 //!
 //! `SUBSCRIBE` starts only after the connection's unanswered commands, and after an answer from
 //! each chain. `RESET`, and `UNSUBSCRIBE` in a transaction, act at once. A node that is cut off or
-//! has left its chain closes a waiting subscriber at the deadline. `CLIENT TRACKING` waits
+//! is no member of its chain closes a waiting subscriber at the deadline. `CLIENT TRACKING` waits
 //! likewise.
 
 use crate::resp::command::{
@@ -154,6 +155,11 @@ fn is_of_sentinels(name: &[u8], topic: Topic) -> bool {
         }
 }
 
+/// Returns whether a subscription is meant for nothing but Sentinel's events.
+fn is_only_of_sentinels(name: &[u8], topic: Topic) -> bool {
+    is_of_sentinels(name, topic) && !name.iter().any(|byte| b"*?^".contains(byte))
+}
+
 /// Returns whether there are several chains, and the connection's subscriptions and the `new` ones
 /// may all be meant for Sentinel's events. No chain's failure may refuse such a client.
 fn may_be_sentinel_client(call: &Call<'_>, topic: Topic, new: &[&[u8]]) -> bool {
@@ -199,8 +205,7 @@ fn starts_messages(call: &Call<'_>, topic: Topic) -> bool {
     let Some(member) = node.and_then(|node| node.member(node.own_chain())) else { return false };
     member.has_lease
         || executor.is_some_and(|it| it.events().needs_other_chains())
-        || topic != Topic::Channel
-        || !call.words[1..].iter().all(|name| is_of_sentinels(name, topic))
+        || !call.words[1..].iter().all(|name| is_only_of_sentinels(name, topic))
 }
 
 fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<Reply, Reply> {
@@ -230,10 +235,10 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
                 Reply::Error(text.into())
             });
         }
-        // A pattern that matches Sentinel events may also be meant for ordinary channels, whose
-        // messages only a chain member receives.
-        let is_in_vain =
-            refusal == NO_MEMBER && (topic == Topic::Pattern || has.listener().is_some());
+        // A pattern with a wildcard may also be meant for ordinary channels, whose messages only a
+        // chain member receives.
+        let has_wildcard = !names.iter().all(|name| is_only_of_sentinels(name, topic));
+        let is_in_vain = refusal == NO_MEMBER && (has_wildcard || has.listener().is_some());
         if is_in_vain || !names.iter().all(|name| is_of_sentinels(name, topic)) {
             return Err(refusal);
         }

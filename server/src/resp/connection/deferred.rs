@@ -3,7 +3,6 @@
 
 use super::pipeline::invites_retry;
 use super::{Connection, SlotState};
-use crate::resp::backend::Unready;
 use crate::resp::command::{Action, Call, Change, Command, CommandResult};
 use crate::resp::item::UNAVAILABLE;
 use crate::resp::wire::Words;
@@ -149,7 +148,7 @@ impl Connection {
             let unready = self.shared.mode.unready(&*self.service);
             let lacks_a_chain =
                 self.shared.mode.chains().is_some_and(|it| it.events().lacks_a_chain());
-            matches!(unready, Some(Unready::CutOff | Unready::Left)) || lacks_a_chain
+            unready.is_some_and(|it| !it.is_last_resort()) || lacks_a_chain
         };
         self.ended || self.closing || since.elapsed() >= self.service.deadline() && is_lasting()
     }
