@@ -198,6 +198,8 @@ pub(super) struct Connection {
     full: bool,
     /// Whether the connection is closing, and so executes no further commands.
     pub(super) closing: bool,
+    /// Whether the client has asked for that.
+    has_quit: bool,
     /// Whether the connection closes because a command failed while the node could not reach a
     /// majority.
     pub(super) is_sent_away: bool,
@@ -258,6 +260,7 @@ impl Connection {
             exclusive: None,
             full: false,
             closing: false,
+            has_quit: false,
             is_sent_away: false,
             ended: false,
         }
@@ -698,7 +701,7 @@ impl Connection {
         self.timing.finish(self.first, &self.shared.stats, &self.client);
         if self.closing && self.slots.is_empty() {
             self.client.is_closing.store(true, Ordering::Relaxed);
-            (self.settings.tracking, self.settings.monitoring) = (None, None);
+            self.end_pushes();
         }
         any |= self.client.inbox.bytes() > 0 && self.emit_pushes(max, any);
         self.emit_mail(max) || any
@@ -789,6 +792,7 @@ impl Connection {
             Ok(Action::LastReply(reply)) => {
                 self.push(reply);
                 self.closing = true;
+                self.has_quit = true;
             }
             Ok(Action::Run(item)) => {
                 self.shared.mode.chains().inspect(|it| it.note_command(&item.bytes));

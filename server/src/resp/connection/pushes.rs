@@ -67,6 +67,18 @@ impl Connection {
         self.out.len() > before
     }
 
+    /// Ends tracking and monitoring after the last reply. A client may read its cache before it
+    /// notices that the node has closed the connection, so that reply comes with an invalidation
+    /// of all keys.
+    #[cold]
+    pub(super) fn end_pushes(&mut self) {
+        if !self.has_quit {
+            self.route_invalidation(None);
+        }
+        self.settings.tracking = None;
+        self.settings.monitoring = None;
+    }
+
     fn route_invalidation(&mut self, keys: Keys) {
         let Some(tracking) = &mut self.settings.tracking else { return };
         let keys = keys.and_then(|keys| tracking.permitted(keys));
