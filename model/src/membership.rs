@@ -68,10 +68,10 @@
 //! An infrequent **exchange** repairs the rest, one page of the table at a time. A member sends the
 //! bounds and a digest of its next page. A member with different rows there answers with them, and
 //! is sent those that it lacks. Every second exchange is with a *dead* member, if there is one.
-//! Otherwise two halves of a ring that have declared each other dead would never reconnect. Until
-//! they do, the coordinators of each half remove the other half's nodes again and again. So a
-//! member that knows as many dead members as live ones makes exchanges about as often as probes. A
-//! member that has just started compares its whole table at once.
+//! Otherwise two halves of a ring that have declared each other dead would never reconnect. They
+//! should reconnect soon, because the coordinators of each half keep removing the other half's
+//! nodes. So a member that knows as many dead members as live ones makes exchanges about as often
+//! as probes. A member that has just started compares its whole table at once.
 //!
 //! # What it costs
 //!
