@@ -165,9 +165,11 @@ impl View {
         }
     }
 
-    /// Returns the view that an operator's request to re-bootstrap leads to, if the only member is
-    /// suspected. If the requested source is the learner, it may still begin to delete its data. So
-    /// this view only drops it as the learner, and the operator's next request re-bootstraps.
+    /// Returns the next view if an operator has asked to re-bootstrap the chain from a replica, and
+    /// the chain's only member is suspected.
+    ///
+    /// A learner may begin to delete its data at any time, so it cannot be the source. A request
+    /// that names the learner only removes it from the view. The next request then re-bootstraps.
     fn rebootstrap(&self, suspects: &BTreeSet<Id>, reports: &BTreeMap<Id, Report>) -> Option<View> {
         let requested = |report| matches!(Reported::decode(report), Reported::Rebootstrap { .. });
         let (from, _) = reports.iter().find(|(_, report)| requested(*report))?;

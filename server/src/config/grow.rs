@@ -181,9 +181,11 @@ impl Cluster {
         Ok(Changes { added: owned(added), forgotten: owned(forgotten) })
     }
 
-    /// Returns the cluster without a node. A chain has coordinators if the file has one of its
-    /// first coordinators, or a node that has joined. The last such node can go only if it
-    /// `is_replaced`.
+    /// Returns the cluster without a node.
+    ///
+    /// The file shows that a chain has coordinators only by listing one of its first coordinators,
+    /// or a node that has joined it. The last such node must therefore stay, unless another is
+    /// about to take its place (`is_replaced`).
     ///
     /// # Errors
     /// When the node cannot be forgotten.
