@@ -79,12 +79,13 @@ impl View {
         let all = self.with_newcomers(zones, wanted.union(&old), &gone);
         let is_up = |zone| wanted.iter().any(|id| all[id] == zone && !gone.contains(id));
         // Ids only grow, so an unknown node below a known one has been forgotten.
-        let is_forgotten = |id| zones.range(id..).next().is_some_and(|(known, _)| known != id);
-        let is_down = |id| old.contains(id) && gone.contains(id) && !next.lost.contains(id);
-        let may_return =
-            |zone| all.iter().any(|(id, its)| *its == zone && is_down(id) && !is_forgotten(id));
-        let waits = |id, zone| is_down(id) && !is_up(zone) && may_return(zone);
-        let stay = all.iter().filter(|(id, zone)| wanted.contains(id) || waits(id, **zone));
+        let is_forgotten = |id: &Id| zones.range(id..).next().is_some_and(|(known, _)| known != id);
+        let is_down = |id: &Id| old.contains(id) && gone.contains(id) && !next.lost.contains(id);
+        let may_return = all.iter().filter(|(id, _)| is_down(id) && !is_forgotten(id));
+        let mut awaited: BTreeSet<u32> = may_return.map(|(_, zone)| *zone).collect();
+        awaited.retain(|zone| !is_up(*zone));
+        let waits = |id: &Id, zone: &u32| is_down(id) && awaited.contains(zone);
+        let stay = all.iter().filter(|(id, zone)| wanted.contains(id) || waits(id, zone));
         let stay: Zones = stay.map(|(id, zone)| (*id, *zone)).collect();
         let new = match stay.keys().eq(&old) && !old.is_disjoint(&gone) {
             true => self.old.clone(),
