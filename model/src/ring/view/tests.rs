@@ -387,18 +387,3 @@ fn no_view_follows_where_all_nodes_are_gone() {
     let replaced = View { lost: ids([0]), ..View::joint(2, ring([0]), ring([1])) };
     assert_eq!(next(&replaced, [gone([0, 1])]), None);
 }
-
-/// The members 0 to 5 are in the zones of their ids modulo 3, and 0 has been forgotten.
-#[test]
-fn members_wait_for_their_zone_only_while_one_of_it_may_return() {
-    let zones = |ids: std::ops::Range<usize>| ids.map(|id| (id.into(), id as u32 % 3)).collect();
-    let view = View::stable(1, ring(0..6).spread(&zones(0..6)).unwrap());
-    let remaining = |down: &[usize], lost: &[usize]| {
-        let force = (98, Report::Reform { epoch: 1, lost: ids(lost.to_vec()) });
-        let said = reports([gone(down.to_vec()), force]);
-        let usual = view.next(&BTreeSet::new(), &said);
-        view.next_spread(usual, &zones(1..6), &said).unwrap().new.members()
-    };
-    assert_eq!(remaining(&[0, 1, 3], &[3]), ids([2, 4, 5]));
-    assert_eq!(remaining(&[2, 5], &[2]), ids([0, 1, 3, 4, 5]));
-}

@@ -136,10 +136,20 @@ mod tests {
     }
 
     fn next(view: &View, gone: &[usize], more: &[(usize, Report)]) -> Option<View> {
+        next_knowing(&zones(0..6), view, gone, more)
+    }
+
+    /// Returns the choice of a coordinator that has the zones of the `known` nodes.
+    fn next_knowing(
+        known: &Zones,
+        view: &View,
+        gone: &[usize],
+        more: &[(usize, Report)],
+    ) -> Option<View> {
         let gone = Report::Members { gone: gone.iter().copied().map(Id::from).collect() };
         let reports = more.iter().cloned().chain([(99, gone)]).map(|(id, it)| (Id::from(id), it));
         let reports = reports.collect();
-        let next = view.next_spread(view.next(&BTreeSet::new(), &reports), &zones(0..6), &reports);
+        let next = view.next_spread(view.next(&BTreeSet::new(), &reports), known, &reports);
         next.inspect(|next| assert!(view.permits(next)))
     }
 
@@ -226,21 +236,25 @@ mod tests {
     #[test]
     fn a_forgotten_member_does_not_wait_alone_for_its_zone() {
         let view = View::stable(1, spread_six().old.spread(&zones([0, 1, 2, 5])).unwrap());
-        let gone = Report::Members { gone: [Id::from(0)].into() };
-        let reports = [(Id::from(99), gone)].into();
-        let usual = || view.next(&BTreeSet::new(), &reports);
-        assert_eq!(view.next_spread(usual(), &zones(0..6), &reports), None);
-        let without = view.next_spread(usual(), &zones(1..6), &reports).unwrap();
+        assert_eq!(next(&view, &[0], &[]), None);
+        let without = next_knowing(&zones(1..6), &view, &[0], &[]).unwrap();
         assert_eq!(without.new.members(), zones([1, 2, 5]).into_keys().collect());
     }
 
     #[test]
     fn a_forgotten_member_waits_beside_one_that_may_return() {
-        let view = spread_six();
-        let gone = Report::Members { gone: [0, 3].map(Id::from).into() };
-        let reports = [(Id::from(99), gone)].into();
-        let usual = view.next(&BTreeSet::new(), &reports);
-        assert_eq!(view.next_spread(usual, &zones(1..6), &reports), None);
+        assert_eq!(next_knowing(&zones(1..6), &spread_six(), &[0, 3], &[]), None);
+    }
+
+    /// Member 0 has been forgotten.
+    #[test]
+    fn members_wait_for_their_zone_only_while_one_of_it_may_return() {
+        let remaining = |down: &[usize], lost: usize| {
+            let force = (98, Report::Reform { epoch: 1, lost: [Id::from(lost)].into() });
+            next_knowing(&zones(1..6), &spread_six(), down, &[force]).unwrap().new.members()
+        };
+        assert_eq!(remaining(&[0, 1, 3], 3), [2, 4, 5].map(Id::from).into());
+        assert_eq!(remaining(&[2, 5], 2), [0, 1, 3, 4, 5].map(Id::from).into());
     }
 
     #[test]
