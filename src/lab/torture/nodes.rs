@@ -463,8 +463,7 @@ impl Nodes {
         let mut crashes = std::mem::take(&mut self.crashes);
         while self.states.keys().any(|id| self.processes.pid(*id).is_some()) {
             for (id, status) in self.processes.reap() {
-                // SIGTERM ends a node that is only starting.
-                match status.success() || status.signal() == Some(Signal::TERM.as_raw()) {
+                match is_clean(status) {
                     true => self.exits += 1,
                     false => crashes.extend(self.judge_exit(id, status)),
                 }
@@ -499,6 +498,11 @@ impl Nodes {
             )
         })
     }
+}
+
+/// Returns whether SIGTERM has ended a node as it should. One that only starts has no handler yet.
+pub fn is_clean(status: ExitStatus) -> bool {
+    status.success() || status.signal() == Some(Signal::TERM.as_raw())
 }
 
 fn write(file: &Path, text: &str) -> Result<(), String> {

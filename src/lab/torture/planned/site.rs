@@ -7,15 +7,14 @@ use super::ledger::Ledger;
 use super::plan::Plan;
 use super::record::{Judge, Node, Record, Span};
 use crate::cli::common::file::CLUSTER_FILE;
-use crate::lab::torture::nodes::Doors;
+use crate::lab::torture::nodes::{Doors, is_clean};
 use chainring::config::{KEY_FILE, NodeConfig, Protocol};
 use chainring::internal::DATA_DIFFERS;
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -357,11 +356,6 @@ impl<'a> Site<'a> {
         }
         warnings.into_values().collect()
     }
-}
-
-/// Returns whether SIGTERM has ended a node as it should. One that only starts has no handler yet.
-fn is_clean(status: ExitStatus) -> bool {
-    status.success() || status.signal() == Some(Signal::TERM.as_raw())
 }
 
 fn log_of(id: u32) -> PathBuf {
