@@ -94,10 +94,15 @@ impl Drop for Watch {
     }
 }
 
+/// Reads an actor's id from a view in a node's status, where it is a number or an object's field.
+pub fn actor_of(entry: &Value) -> Option<u64> {
+    entry["actor"].as_u64().or(entry.as_u64())
+}
+
 /// The members of a view, by their nodes.
 fn members(view: &Value, cluster: &Cluster) -> String {
-    let node = |actor: &Value| {
-        let actor = actor["actor"].as_u64().or(actor.as_u64())?;
+    let node = |entry: &Value| {
+        let actor = actor_of(entry)?;
         let node = cluster.nodes.iter().find(|node| u64::from(node.replica) == actor)?;
         Some(node.id.to_string())
     };

@@ -4,6 +4,7 @@ use super::hosts::Host;
 use super::record::{Fault, Judge, Record, Report, Span, View};
 use super::site::Site;
 use crate::cli::common::file::CLUSTER_FILE;
+use crate::lab::torture::watch::actor_of;
 use crate::lab::torture::workloads::counters;
 use chainring_client::Connection;
 use redis::{ConnectionLike, RedisResult};
@@ -91,9 +92,8 @@ fn ask_for_report(site: &Site<'_>, connection: &mut Connection) -> Option<()> {
 
 /// Reads a view of either protocol from a node's status.
 fn view(record: &Record, view: &Value, replica: &Value) -> Option<View> {
-    let node = |actor: &Value| {
-        let actor = actor["actor"].as_u64().or(actor.as_u64());
-        let has_it = |actors: &[u64]| actor.is_some_and(|it| actors.contains(&it));
+    let node = |entry: &Value| {
+        let has_it = |actors: &[u64]| actor_of(entry).is_some_and(|it| actors.contains(&it));
         record.nodes.iter().find(|(_, node)| has_it(&node.actors)).map_or(0, |(id, _)| *id)
     };
     let nodes = |list: &str| view[list].as_array().into_iter().flatten().map(node);
