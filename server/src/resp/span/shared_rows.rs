@@ -20,6 +20,10 @@ use tokio::time::{Instant, sleep};
 const IN_PART: Reply =
     Reply::error("UNKNOWN only some chains may have taken the change: send it again");
 
+/// The starts of the errors which say that a library or a function exists, or is missing.
+const OF_LIBRARY: &[u8] = b"-ERR Library ";
+const OF_FUNCTION: &[u8] = b"-ERR Function ";
+
 /// The interval between two comparisons of the chains' digests.
 const COMPARISON: Duration = Duration::from_secs(2);
 
@@ -37,23 +41,23 @@ pub(in crate::resp) async fn change(
     let at = |chain| super::run(executor, Scope::Chain(chain), None, move |it| execute(it, item));
     let reply = at(0).await.map_err(|failure| failed(failure, true))?;
     // A client may rely on a library that is said to exist, or to be missing.
-    if reply.starts_with(b"-") && !is_about_rows(&reply) {
+    if is_error_except(&reply, &[OF_LIBRARY, OF_FUNCTION]) {
         return Ok(reply);
     }
     let rounds = &executor.copies()[content as usize];
     let importing = rounds.join(|| copy_to_all(executor, content)).await.map_err(|_| IN_PART)?;
     for chain in importing.into_iter().filter(|_| !reply.starts_with(b"-")) {
         let theirs = at(chain).await.map_err(|_| IN_PART)?;
-        if theirs.starts_with(b"-") && !is_about_rows(&theirs) {
+        if is_error_except(&theirs, &[OF_LIBRARY, OF_FUNCTION]) {
             return Err(IN_PART);
         }
     }
     Ok(reply)
 }
 
-/// Returns whether a reply says that a library or a function exists, or is missing.
-fn is_about_rows(reply: &[u8]) -> bool {
-    reply.starts_with(b"-ERR Library ") || reply.starts_with(b"-ERR Function ")
+/// Returns whether a reply is an error that has none of these starts.
+fn is_error_except(reply: &[u8], starts: &[&[u8]]) -> bool {
+    reply.starts_with(b"-") && !starts.iter().any(|start| reply.starts_with(start))
 }
 
 /// Executes a change at the first chain of a span.
@@ -82,7 +86,7 @@ async fn execute_at_each(executor: &Executor, scope: Scope, item: &[u8]) -> Resu
         let mut last = Vec::new();
         for chain in scope.chains_with_functions(&span.map).into_iter().rev() {
             last = reply_of(&span, chain, None, item).await?;
-            if last.starts_with(b"-") && !last.starts_with(b"-ERR Library ") {
+            if is_error_except(&last, &[OF_LIBRARY]) {
                 let is_refused = !has_begun.load(Relaxed);
                 return if is_refused { Ok(last) } else { Err(Miss::Failed(Failure::Unknown)) };
             }
