@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::file::{BLOCK, Header, JournalFile};
-use super::plan::{Demand, Plan};
+use super::plan::{Demand, Plan, Sizes};
 use super::slices::Copied;
 use super::{Activity, FreeSpace, JournalOptions};
 use crate::allocator::{keep_malloc_memory, release, release_malloc_memory};
@@ -477,7 +477,7 @@ where
         let memory = if is_upgraded { self.memory } else { 0 };
         self.demand.note_age(self.switched.elapsed());
         let disk = growth_limit(&self.shared.dir, 0);
-        let plan = Plan::new(usual, memory, self.demand, leaves, largest.1, disk);
+        let plan = Plan::new(usual, memory, self.demand, Sizes { leaves, room: largest.1, disk });
         self.stores.iter().for_each(|store| store.published().size_tables(plan.bytes / 4));
         self.shared.lock().plan = plan;
         self.room.0.store(largest.1, Ordering::Relaxed);

@@ -102,17 +102,21 @@ impl Demand {
     }
 }
 
+/// The sizes on disk that a plan depends on, in bytes.
+#[derive(Clone, Copy)]
+pub(super) struct Sizes {
+    /// The leaves of the largest store.
+    pub leaves: u64,
+    /// The free space of that store, which includes its free pages.
+    pub room: u64,
+    /// The free space of the file system, which is all that a journal can use.
+    pub disk: u64,
+}
+
 impl Plan {
-    /// Plans for files of the `usual` length, and a store with these bytes of `leaves` and `room`.
-    /// That includes its free pages, whereas a journal can use only the free bytes of the `disk`.
-    pub fn new(
-        usual: usize,
-        memory: usize,
-        demand: Demand,
-        leaves: u64,
-        room: u64,
-        disk: u64,
-    ) -> Self {
+    /// Plans for files of the `usual` length.
+    pub fn new(usual: usize, memory: usize, demand: Demand, sizes: Sizes) -> Self {
+        let Sizes { leaves, room, disk } = sizes;
         let is_large = leaves > usual as u64;
         let space = (room.min(disk) / SPACE_PER_BYTE) as usize;
         let allowed = (memory / MEMORY_PER_BYTE).min(space);
@@ -146,7 +150,8 @@ mod tests {
     #[test]
     fn checkpoints_follow_the_rate_of_writes_within_memory_and_space() {
         let plan = |demand, memory: usize, room: u64| {
-            let plan = Plan::new(USUAL, memory << 20, demand, 12 << 20, room << 20, u64::MAX);
+            let sizes = Sizes { leaves: 12 << 20, room: room << 20, disk: u64::MAX };
+            let plan = Plan::new(USUAL, memory << 20, demand, sizes);
             (plan.bytes >> 20, plan.writes >> 10, plan.waits)
         };
         let mut demand = Demand::default();
@@ -186,8 +191,8 @@ mod tests {
             ((4096, 9000, 2048), (128, 64, true)),
             ((4096, 9000, 300), (32, 16, false)),
         ] {
-            let plan =
-                Plan::new(USUAL, memory << 20, Demand(0), leaves << 20, room << 20, u64::MAX);
+            let sizes = Sizes { leaves: leaves << 20, room: room << 20, disk: u64::MAX };
+            let plan = Plan::new(USUAL, memory << 20, Demand(0), sizes);
             assert_eq!((plan.bytes >> 20, plan.writes >> 10, plan.waits), expected);
         }
     }
@@ -195,7 +200,8 @@ mod tests {
     #[test]
     fn free_pages_of_a_store_are_no_space_for_the_journal() {
         for (disk, expected) in [(0, (32, 32)), (1024, (64, 128)), (99_999, (256, 512))] {
-            let plan = Plan::new(USUAL, 4 << 30, Demand(0), 9 << 30, 99 << 30, disk << 20);
+            let sizes = Sizes { leaves: 9 << 30, room: 99 << 30, disk: disk << 20 };
+            let plan = Plan::new(USUAL, 4 << 30, Demand(0), sizes);
             assert_eq!((plan.bytes >> 20, plan.extended >> 20), expected);
         }
     }
