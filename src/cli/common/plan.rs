@@ -2,7 +2,7 @@
 //! from then on only read.
 
 use crate::cli::common::directories;
-use crate::cli::common::file::{CLUSTER_FILE, load};
+use crate::cli::common::file::{CLUSTER_FILE, load, parse};
 use chainring::config::{
     Cluster, DoorConfig, GivenOut, KEY_FILE, NodeConfig, PerChain, Protocol, RingConfig,
     TimeoutsConfig, Tuning, write,
@@ -279,6 +279,7 @@ impl Draft {
                     dir.join(KEY_FILE).display()
                 );
             }
+            // The draft may be from before the caller locked the directory.
             return load(&file);
         }
         if file.exists() {
@@ -299,10 +300,10 @@ impl Draft {
                 .map_err(|error| error.to_string())?;
             cluster.nodes[number].store = Some(identity.to_string());
         }
-        write(&file, &cluster.to_text_with(&tuning))
-            .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+        let text = cluster.to_text_with(&tuning);
+        write(&file, &text).map_err(|error| format!("cannot write {}: {error}", file.display()))?;
         directories::finish_cluster(&cluster, dir);
-        load(&file)
+        parse(text, &file)
     }
 }
 
