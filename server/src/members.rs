@@ -119,23 +119,8 @@ impl Members {
         if other.cluster != self.cluster {
             return;
         }
-        let chains = Vec::from_iter(self.nodes.iter().chain(&other.nodes).map(|node| node.chain));
         self.highest_ids = highest(self.highest_ids, other.highest_ids);
         roster::merge((&mut self.nodes, &mut self.forgotten), (&other.nodes, &other.forgotten));
-        let is_removed = |chain: &u32| *chain > self.first_chains() && !self.has_chain(*chain);
-        if let Some(removed) = chains.into_iter().filter(is_removed).min() {
-            self.forget_chains_after(removed);
-        }
-    }
-
-    /// Forgets the chains that follow a removed one. Only the last chain can be removed, so they
-    /// were added to a file that had missed the removal. No key can have moved to them, since the
-    /// voters that agreed on the removal also decide each move.
-    fn forget_chains_after(&mut self, removed: u32) {
-        for node in self.nodes.extract_if(.., |node| node.chain > removed) {
-            self.highest_ids = highest(self.highest_ids, GivenOut::to(&node));
-            self.forgotten.insert(node.replica);
-        }
     }
 
     /// Updates the text of a cluster file from this list, and keeps the rest of the text. A node

@@ -177,36 +177,6 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_that_was_added_after_a_removed_one_is_forgotten_with_it() {
-        let two = grown(ONE, [7002, 7003, 7004]);
-        let outdated = grown(&two, [7005, 7006, 7007]);
-        let mut removal = Members::of_file(&Cluster::remove_chain(&two, 2).unwrap()).unwrap();
-        Cluster::parse(&two).unwrap().nodes_of(2).for_each(|node| removal.forget(node));
-        let addition = Members::of_file(&outdated).unwrap();
-        let mut merged = [removal.clone(), addition.clone()];
-        merged[0].merge(&addition);
-        merged[1].merge(&removal);
-        assert_eq!(merged[0], merged[1]);
-        let before = Cluster::parse(&outdated).unwrap();
-        for list in [&removal, &merged[0]] {
-            let after = Cluster::parse(&list.apply(&outdated).unwrap()).unwrap();
-            assert_eq!(after.nodes, Cluster::parse(ONE).unwrap().nodes);
-            assert_eq!(before.changes(&after).unwrap().forgotten.len(), 6);
-        }
-    }
-
-    #[test]
-    fn a_chain_stays_if_the_removed_one_before_it_was_added_again() {
-        let first = grown(ONE, [7002, 7003, 7004]);
-        let second = grown(&Cluster::remove_chain(&first, 2).unwrap(), [7002, 7003, 7004]);
-        let newest = grown(&second, [7005, 7006, 7007]);
-        let mut members = Members::of_file(&newest).unwrap();
-        Cluster::parse(&first).unwrap().nodes_of(2).for_each(|node| members.forget(node));
-        let expected = Cluster::parse(&newest).unwrap();
-        assert_eq!(Cluster::parse(&members.apply(&first).unwrap()).unwrap(), expected);
-    }
-
-    #[test]
     fn an_old_file_learns_of_a_chain_that_was_added_removed_and_added_again() {
         let first = grown(ONE, [7002, 7003, 7004]);
         let second = grown(&Cluster::remove_chain(&first, 2).unwrap(), [7002, 7003, 7005]);

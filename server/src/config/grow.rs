@@ -220,13 +220,6 @@ impl Cluster {
     }
 }
 
-impl GivenOut {
-    /// Returns the highest numbers that a node has.
-    pub(crate) fn to(node: &NodeConfig) -> Self {
-        GivenOut { node: node.id, actor: ids(node).max().unwrap_or(0) }
-    }
-}
-
 impl ClusterFile {
     /// Adds a node, with these addresses in place of its own.
     ///

@@ -1,6 +1,6 @@
 //! Applies a list of members to a cluster file.
 
-use super::{Members, said};
+use super::{Members, highest, said};
 use crate::address::Address;
 use crate::config::{Addresses, ClusterFile, Document, NodeTable};
 
@@ -28,8 +28,9 @@ impl ClusterFile {
         }
         // The highest ids come first: they make a chain valid that lacks some of its first members.
         let mut document = Document::parse(self.text())?;
-        if all.highest_ids != own.highest_ids {
-            document.set_highest_ids(all.highest_ids.node, all.highest_ids.actor);
+        let ids = highest(own.highest_ids, members.highest_ids);
+        if ids != own.highest_ids {
+            document.set_highest_ids(ids.node, ids.actor);
         }
         let mut text = document.to_string();
         for node in all.nodes.iter().filter(|node| own.node(node.id).is_none()) {
@@ -44,7 +45,7 @@ impl ClusterFile {
             is_added(node)
                 && (others.peek().is_none() || others.any(|it| !it.joins && !own.has(it)))
         };
-        let forgotten = own.nodes.iter().filter(|node| all.has_forgotten(node));
+        let forgotten = own.nodes.iter().filter(|node| members.has_forgotten(node));
         let (together, singly): (Vec<_>, Vec<_>) = forgotten.partition(is_in_removed_chain);
         if !together.is_empty() {
             let mut document = Document::parse(&text)?;

@@ -44,9 +44,6 @@ fn check_node(record: &Record, id: u32, node: &Node) -> Option<String> {
     let asks = |command: &Command| wish(command, id, node);
     // A new chain can be removed before its nodes have started.
     let additions = record.commands.iter().filter(|it| it.is("chains add") && it.added >= Some(id));
-    if additions.clone().any(|addition| follows_removed_chain(record, addition, node.chain)) {
-        return None;
-    }
     let came = additions.map(|it| it.span.ended).fold(node.listed.began, Ord::min);
     // A chain that was removed before the node came may have had its chain's number.
     let is_meant = |it: &Command| came <= it.span.ended || it.added == Some(id);
@@ -77,18 +74,6 @@ fn check_node(record: &Record, id: u32, node: &Node) -> Option<String> {
         _ => return None,
     };
     Some(finding)
-}
-
-/// Returns whether a `chains add` has warned that its chain goes with an earlier one, and a command
-/// has removed that.
-fn follows_removed_chain(record: &Record, addition: &Command, chain: u32) -> bool {
-    let removes_earlier = |it: &Command| {
-        it.is("chains")
-            && it.number_after("remove").is_some_and(|removed| removed < chain)
-            && !record.is_refused(it)
-    };
-    addition.output.contains("has been removed meanwhile")
-        && record.commands.iter().any(removes_earlier)
 }
 
 fn check_coordinators(record: &Record) -> Option<String> {
