@@ -210,6 +210,27 @@ fn an_operator_backs_up_a_ring_without_the_right_to_read() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_node_starts_with_each_damaged_file_that_verify_passes() {
+    let mut cluster = crate::growing::grown(1);
+    let dir = cluster.dir.path().to_path_buf();
+    cluster.move_keys(2, "--prefix a");
+    cluster.stop();
+    let paths = fs::read_dir(dir.join("node-1")).unwrap().map(|entry| entry.unwrap().path());
+    let files = Vec::from_iter(paths.filter(|path| path.is_file()));
+    assert!(files.len() >= 5, "{files:?}");
+    for file in files {
+        let intact = fs::read(&file).unwrap();
+        fs::write(&file, Vec::from_iter(intact.iter().map(|byte| byte ^ 64))).unwrap();
+        if run_in(&dir, "verify node-1").is_ok() {
+            cluster.try_restart(0).unwrap_or_else(|why| panic!("{}: {why}", file.display()));
+            cluster.stop();
+        }
+        fs::write(&file, intact).unwrap();
+    }
+}
+
+#[test]
 fn a_stopped_node_is_verified_and_its_damage_is_found() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let mut cluster = Cluster::of(protocol, 1);
@@ -219,7 +240,7 @@ fn a_stopped_node_is_verified_and_its_damage_is_found() {
         cluster.until_newest_level();
         cluster.stop();
         assert!(run_in(&dir, "verify node-1").unwrap().contains("is intact, and has 2 keys"));
-        for name in ["past", "level"] {
+        for name in ["past", "level", "metadata"] {
             let file = dir.join("node-1").join(name);
             let intact = fs::read(&file).unwrap();
             fs::write(&file, Vec::from_iter(intact.iter().map(|byte| byte ^ 64))).unwrap();

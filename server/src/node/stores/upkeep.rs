@@ -7,6 +7,7 @@ use crate::config;
 use crate::members::Members;
 use crate::node::chain::ChainProtocol;
 use crate::node::level::NodeLevel;
+use crate::node::members::load_metadata;
 use crate::node::past;
 use crate::node::protocol::{Protocol, Role};
 use crate::node::ring::RingProtocol;
@@ -40,6 +41,7 @@ pub fn verify(dir: &Path) -> io::Result<(Rescue, u64)> {
     .map_err(io::Error::other)?;
     NodeLevel::open(dir).and_then(|_| past::verify(dir)).map_err(io::Error::other)?;
     Members::load(dir).map_err(io::Error::other)?;
+    load_metadata(dir).map_err(io::Error::other)?;
     Ok((rescue, keys))
 }
 
