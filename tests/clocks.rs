@@ -257,3 +257,34 @@ fn a_chains_time_waits_out_a_small_step_back_and_follows_a_correction_of_a_year(
 fn a_rings_time_waits_out_a_small_step_back_and_follows_a_correction_of_a_year() {
     follows_all_clocks_and_replays(Protocol::Ring);
 }
+
+/// The fourth node is down, so the head's start takes a second, in which commands reach it.
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_head_that_has_just_restarted_shows_no_expired_key() {
+    fn keep_the_head(file: &Path) {
+        let text = std::fs::read_to_string(file).unwrap();
+        std::fs::write(file, format!("min-copies = 3\n{text}")).unwrap();
+    }
+    let options = &["--nodes", "4"];
+    let mut cluster =
+        Cluster::set_up(Setup { options, before_start: Some(keep_the_head), ..Setup::default() });
+    cluster.kill(3);
+    eventually("the key is set", || Client::of(&cluster, 1).ask("SET k v PX 300") == "OK");
+    let expired = now() + 400;
+    cluster.kill(0);
+    eventually("it has expired", || now() > expired);
+    let clients = Vec::from_iter((0..70).map(|_| Client::of(&cluster, 1)));
+    let replies = std::thread::scope(|scope| {
+        scope.spawn(|| cluster.restart(0));
+        let send = |mut client: Client| {
+            std::thread::sleep(Duration::from_millis(20));
+            client.send("EXISTS k");
+            client
+        };
+        let clients = Vec::from_iter(clients.into_iter().map(send));
+        Vec::from_iter(clients.into_iter().filter_map(|mut client| client.next()))
+    });
+    assert!(!replies.contains(&"1".into()), "{replies:?}");
+    eventually("it is deleted", || Client::of(&cluster, 1).ask("EXISTS k") == "0");
+}

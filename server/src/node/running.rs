@@ -69,9 +69,11 @@ impl<P: Operate> Running<P> {
         let Connected { routes, heard, clocks, mut receiver, post } =
             wiring.connect(&context, endpoint, &witness)?;
         let mut beside = members.run(&context.transport);
+        beside.spawn_boxed(watch_clocks(Arc::clone(&context), clocks));
 
-        // 4. Wait until they agree that this node may serve.
+        // 4. Wait until they agree that this node may serve, and on the time.
         let witness = await_admission(&context, witness, &mut receiver).await?;
+        context.clocks.precede_actors(|| _ = receiver.turn()).await;
 
         // 5. Run the actors.
         let started = driver.start(Router::new(Arc::clone(&routes), post))?;
@@ -87,7 +89,6 @@ impl<P: Operate> Running<P> {
 
         // 6. Run the tasks beside them.
         tasks::follow_files(options.follow, base, &context, &server_options, &mut beside);
-        beside.spawn_boxed(watch_clocks(Arc::clone(&context), clocks));
         let executor =
             tasks::start(&context, disks.upgrade, heard.calls, &mut beside, wiring.is_led);
         if executor.is_some() {

@@ -9,11 +9,17 @@ use report::Report;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 /// Maximum wait at startup for the nodes to agree on the time. After that the node accepts clients
 /// anyway.
 const START_WAIT: Duration = Duration::from_millis(600);
+
+/// How long the actors wait for the time: two round trips between regions.
+const ACTORS_WAIT: Duration = Duration::from_millis(200);
+
+/// The interval between polls of the UDP socket during that wait.
+const POLL: Duration = Duration::from_millis(2);
 
 /// The time that the nodes have agreed on, and a report of the clocks that deviate from it.
 pub(crate) struct Clocks {
@@ -29,6 +35,16 @@ impl Clocks {
     /// Waits until the nodes agree on the time, for at most [`START_WAIT`].
     pub async fn compared(&self) {
         _ = timeout(START_WAIT, self.report.subscribe().wait_for(|it| it.has_time)).await;
+    }
+
+    /// Waits briefly for the time, and calls `receive` meanwhile. Other nodes' commands reach the
+    /// actors before any client of this node does, and would find expired keys without the time.
+    pub async fn precede_actors(&self, mut receive: impl FnMut()) {
+        let end = Instant::now() + ACTORS_WAIT;
+        while !self.has_time() && Instant::now() < end {
+            receive();
+            sleep(POLL).await;
+        }
     }
 
     /// Returns whether the nodes had agreed on the time at the last report.
