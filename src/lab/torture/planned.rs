@@ -202,8 +202,12 @@ fn judge_workloads(site: &Site<'_>, clients: Clients) {
 
 /// Prints what each judge has found.
 fn conclude(site: &Site<'_>, is_complete: bool) -> ExitCode {
+    let may_have_lost_writes = site.ledger.has_forgiven();
     let record = site.record();
-    let applies = |judge: &Judge| *judge != Judge::Plain || site.plan.protocol == Protocol::Chain;
+    // The judge `plain` stops when writes may have been lost, which can be before clients start.
+    let has_run = record.checks.contains_key(&Judge::Plain) || !may_have_lost_writes;
+    let is_chain = site.plan.protocol == Protocol::Chain;
+    let applies = |judge: &Judge| *judge != Judge::Plain || is_chain && has_run;
     let judges = Vec::from_iter(Judge::ALL.into_iter().filter(applies));
     let mut claims = Claims::declare(&judges);
     for judge in judges {
