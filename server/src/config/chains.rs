@@ -34,6 +34,17 @@ impl Cluster {
         self.nodes_of(chain).map(|node| node.replica).max().unwrap_or(0)
     }
 
+    /// Refuses a new chain of so many nodes if it is shorter than `min-copies`.
+    pub(crate) fn check_length(&self, nodes: usize) -> Result<(), String> {
+        match self.min_copies.filter(|copies| *copies as usize > nodes) {
+            Some(copies) => Err(format!(
+                "the cluster file has min-copies = {copies}, so a shorter chain would take no \
+                 writes: give it at least {copies} nodes"
+            )),
+            None => Ok(()),
+        }
+    }
+
     /// Returns whether the chain that had this replica is gone. Another one with its number began
     /// with newer replicas.
     pub(crate) fn has_removed_chain(&self, chain: u32, replica: u32) -> bool {
@@ -61,12 +72,7 @@ impl ClusterFile {
         if cluster.protocol == Protocol::Ring {
             return Err("a ring has no chains: `chainring join` adds a node to it".to_string());
         }
-        if let Some(copies) = cluster.min_copies.filter(|it| *it as usize > addresses.len()) {
-            return Err(format!(
-                "the cluster file has min-copies = {copies}, so a shorter chain would take no \
-                 writes: give it at least {copies} nodes"
-            ));
-        }
+        cluster.check_length(addresses.len())?;
         let chain = cluster.chains().count() as u32 + 1;
         for (place, addresses) in addresses.into_iter().enumerate() {
             let mut node = cluster.unused_node(chain, base, if place == 0 { gap } else { 0 })?;
@@ -112,6 +118,7 @@ mod tests {
     use super::*;
     use crate::members::Members;
     use std::collections::BTreeSet;
+    use std::net::SocketAddr;
 
     const ONE: &str = "cluster = 1\nprotocol = 'chain'\n[[node]]\nid = 1\nudp = '127.0.0.1:7001'\n\
         resp = '127.0.0.1:8001'\nreplica = 0\ngateway = 1\ndoor = 2\ncoordinator = 3\n";
@@ -174,6 +181,22 @@ mod tests {
         members.forget(Cluster::parse(&text).unwrap().node(4).unwrap());
         let learned = Cluster::parse(&members.apply(old).unwrap()).unwrap();
         assert_eq!(learned.nodes, Cluster::parse(&newest).unwrap().nodes);
+    }
+
+    #[test]
+    fn a_node_with_the_number_of_another_makes_no_list_forget_a_chain() {
+        let three = grown(&grown(ONE, [7002, 7003, 7004]), [7005, 7006, 7007]);
+        let mut stray = ONE.to_string();
+        for port in [7012, 7013, 7014] {
+            let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
+            let cluster = Cluster::parse(&stray).unwrap();
+            let node = cluster.newcomer(None, at(port), at(port + 1000), Path::new("/none"), 99);
+            stray = Cluster::append(&stray, &node.unwrap()).unwrap().1;
+        }
+        let mut merged = Members::of_file(&stray).unwrap();
+        merged.merge(&Members::of_file(&three).unwrap());
+        let nodes = Cluster::parse(&three).unwrap().nodes;
+        assert!(!nodes.iter().any(|node| merged.has_forgotten(node)));
     }
 
     #[test]

@@ -220,7 +220,11 @@ impl<'a> Change<'a> {
         let mut earlier = self.file.members();
         let removed = newer.nodes.iter().filter(|node| now.has_forgotten(node));
         removed.for_each(|node| earlier.forget(node));
-        self.file.with_members(&earlier).and_then(|file| file.with_members(&now)).ok()
+        let rebased = self.file.with_members(&earlier).ok()?.with_members(&now).ok()?;
+        // The nodes accept a chain that is too short for the new value only before the removal.
+        let is_long_enough = |chain| rebased.nodes_of(chain).count() >= rebased.copies(chain);
+        let mut added = rebased.chains().skip(self.file.chains().count());
+        added.all(is_long_enough).then(|| rebased.clone())
     }
 
     /// Refuses a newer file that a running node of an earlier release could not read.

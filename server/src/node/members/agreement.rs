@@ -83,7 +83,11 @@ impl Membership {
         let state = self.lock();
         let mut merged = state.known.clone();
         merged.merge(other);
-        self.fit(&state, &state.file, &merged).map(drop)
+        let (newer, _) = self.fit(&state, &state.file, &merged)?;
+        // A removal may have set `min-copies` since the command has checked a new chain.
+        let older = state.applied.cluster();
+        let mut added = newer.chains().skip(older.chains().count());
+        added.try_for_each(|chain| older.check_length(newer.nodes_of(chain).count()))
     }
 
     /// Forgets the nodes of the last chain, unless the chain with this replica is gone already, or
