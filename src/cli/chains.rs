@@ -122,6 +122,13 @@ fn add(args: &AddArgs) -> Result<(), String> {
     }
     let told = change.commit(&grown)?;
     say!("Chain {chain} is in {}. It has no keys yet.\n{}", quoted(file), spread(told));
+    if told == 0 && chain > grown.first_chains() + 1 {
+        say!(
+            "note: if chain {} has been removed, the nodes refuse this file. Delete the new nodes \
+             from it in that case, and add the chain while the cluster runs.",
+            chain - 1
+        );
+    }
     plan::copies(grown.cluster()).iter().for_each(|note| say!("note: {note}"));
     say_next_steps(file, &grown, chain, is_local);
     grown.nodes_of(chain).for_each(|node| directories::finish_adding(node, base));

@@ -101,6 +101,30 @@ fn an_old_file_of_a_stopped_cluster_does_not_bring_a_removed_chain_back() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_node_refuses_a_file_that_adds_a_chain_after_a_removed_one() {
+    let mut cluster = Cluster::start(1);
+    cluster.until_newest_level();
+    cluster.operate("chains add --host 127.0.0.2").unwrap();
+    cluster.until_gateways();
+    let old = std::fs::read_to_string(cluster.file()).unwrap();
+    cluster.operate("chains remove 2").unwrap();
+    cluster.kill(0);
+    let elsewhere = tempfile::tempdir().unwrap();
+    let copy = elsewhere.path().join("cluster.toml");
+    chainring::config::write(&copy, &old).unwrap();
+    let add = ["chains", "add", "--host", "127.0.0.3", "--config", copy.to_str().unwrap()];
+    let said = String::from_utf8(crate::harness::run(&add).stdout).unwrap();
+    assert!(said.contains("if chain 2 has been removed, the nodes refuse this file"), "{said}");
+    std::fs::copy(&copy, cluster.file()).unwrap();
+    let refusal = cluster.try_restart(0).unwrap_err();
+    assert!(refusal.contains("had missed the removal of chain 2"), "{refusal}");
+    chainring::config::write(&cluster.file(), &old).unwrap();
+    cluster.restart(0);
+    cluster.until_healthy();
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_chain_is_added_and_removed_twice_while_a_subscriber_listens() {
     let mut cluster = crate::any_node::with_long_deadline(Protocol::Chain, &["--nodes", "1"]);
     cluster.until_newest_level();

@@ -1,6 +1,6 @@
 //! Applies a list of members to a cluster file.
 
-use super::{Members, highest, said};
+use super::{FILE, Members, highest, said};
 use crate::address::Address;
 use crate::config::{Addresses, ClusterFile, Document, NodeTable};
 
@@ -47,6 +47,15 @@ impl ClusterFile {
         };
         let forgotten = own.nodes.iter().filter(|node| members.has_forgotten(node));
         let (together, singly): (Vec<_>, Vec<_>) = forgotten.partition(is_in_removed_chain);
+        let is_gap = |chain: &u32| !all.has_chain(*chain) && all.has_chain(chain + 1);
+        if let Some(removed) = together.iter().map(|node| node.chain).find(is_gap) {
+            return Err(format!(
+                "chain {} was added to a file that had missed the removal of chain {removed}. Stop \
+                 its nodes, and delete them from the file. If a node still reports this after a \
+                 restart, stop it and delete its {FILE}. Then add the chain again",
+                removed + 1
+            ));
+        }
         if !together.is_empty() {
             let mut document = Document::parse(&text)?;
             document.remove_nodes(&Vec::from_iter(together.iter().map(|node| node.id)))?;

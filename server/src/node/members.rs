@@ -101,8 +101,8 @@ impl Membership {
     /// listen on.
     ///
     /// # Errors
-    /// When this node was removed from the cluster, or its host name does not resolve. The error is
-    /// a message for the operator.
+    /// When this node was removed from the cluster, its file would bring a removed node back, or
+    /// its host name does not resolve. The error is a message for the operator.
     pub async fn open(
         cluster: &Cluster,
         tuning: &Tuning,
@@ -112,7 +112,9 @@ impl Membership {
     ) -> Result<Arc<Self>, String> {
         let dir = node.directory(base);
         let file = ClusterFile::render(cluster, tuning);
-        if Members::load(&dir).is_ok_and(|it| it.is_some_and(|it| it.has_forgotten(node))) {
+        let on_disk = Members::load(&dir).ok().flatten();
+        let is_removed = |node| on_disk.as_ref().is_some_and(|it| it.has_forgotten(node));
+        if is_removed(node) {
             return Err(standing::explain_removal(&dir));
         }
         let mut state = State {
@@ -131,11 +133,21 @@ impl Membership {
             has_lost_own_chain: false,
             check: None,
         };
+        let removed = cluster.nodes.iter().find(|it| is_removed(it)).map(|it| it.id);
         let (mut cluster, mut tuning) = (cluster.clone(), tuning.clone());
-        let saved = state.recall(&dir, &mut cluster, &mut tuning).unwrap_or_else(|why| {
-            warn!("this node starts with the nodes of its cluster file alone: {why}");
-            None
-        });
+        let saved = match (state.recall(&dir, &mut cluster, &mut tuning), removed) {
+            (Ok(saved), _) => saved,
+            (Err(why), Some(id)) => {
+                return Err(format!(
+                    "the cluster file still has node {id}, which was removed, and does not fit the \
+                     cluster without it: {why}"
+                ));
+            }
+            (Err(why), None) => {
+                warn!("this node starts with the nodes of its cluster file alone: {why}");
+                None
+            }
+        };
         let announced = tuning.addresses(node);
         let own = NodeConfig {
             udp: listen(&announced.udp, announced.udp_listen, "udp-listen").await?,

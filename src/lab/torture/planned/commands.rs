@@ -149,6 +149,8 @@ fn execute(
     let output = File::create_new(&log).map_err(failed)?;
     let errors = output.try_clone().map_err(failed)?;
     let mut process = process::Command::new(site.with(host, |it| it.program.clone()));
+    let path = host.path(CLUSTER_FILE);
+    let old_file = command.is("chains add").then(|| fs::read_to_string(&path).ok()).flatten();
     let mut child = host.spawn(process.args(&command.words).stdout(output).stderr(errors))?;
     site.note(&command.to_string());
     let index = {
@@ -173,9 +175,29 @@ fn execute(
         Some(it) => Some(format!("a command ends with {it}: {command}: {last}")),
     };
     site.record().check(Judge::Commands, finding);
-    follow_up(site, command);
+    match old_file.filter(|_| follows_removed_chain(site, command)) {
+        Some(old) => {
+            site.note(&format!("the file on {host} is restored, as the command advises"));
+            if let Err(why) = chainring::config::write(&path, &old) {
+                site.note(&format!("that has failed: {why}"));
+            }
+        }
+        None => follow_up(site, command),
+    }
     site.record().commands[index] = command.clone();
     Ok(())
+}
+
+/// Returns whether a `chains add` warns that an earlier chain may have been removed, and one in its
+/// file was.
+fn follows_removed_chain(site: &Site<'_>, command: &Command) -> bool {
+    let Ok(cluster) = file::load(&command.host.path(CLUSTER_FILE)) else { return false };
+    let record = site.record();
+    let is_gone = |chain| {
+        let mut nodes = cluster.nodes_of(chain).map(|node| record.nodes.get(&node.id));
+        nodes.all(|node| node.is_some_and(|it| it.listed.has_ended()))
+    };
+    command.output.contains("the nodes refuse this file") && cluster.chains().any(is_gone)
 }
 
 /// Interrupts a process as planned, and waits for it. Returns `None` if it had to be given up.
