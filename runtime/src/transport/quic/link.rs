@@ -76,6 +76,8 @@ pub(super) struct Link {
     /// The number of received frames, and of those with messages.
     frames: (u64, u64),
     is_heard: bool,
+    /// When the last packet arrived.
+    last_packet: Instant,
     /// The number of acknowledged packets, and when it last grew.
     acked: (u64, Instant),
     /// The same for long packets. The time also moves while no message is overdue.
@@ -166,6 +168,7 @@ impl Link {
             queues: Default::default(),
             readers: Vec::new(),
             is_heard: false,
+            last_packet: now,
             acked: (0, now),
             progress: (0, now),
             probes: (0, now + PROBE_AFTER),
@@ -276,7 +279,10 @@ impl Link {
             self.owed.take_if(|owed| owed.sent != sent);
             self.owed.get_or_insert(OwedAck { packets: 0, since: now, sent }).packets += 1;
         }
-        self.is_heard |= self.frames != before;
+        if self.frames != before {
+            self.is_heard = true;
+            self.last_packet = now;
+        }
         self.is_touched = true;
         self.frames != before
     }
@@ -414,7 +420,11 @@ impl Link {
         let is_needed = is_current || !is_idle;
         // Short packets may pass where long ones do not.
         let progressed = if is_idle { self.acked.1 } else { self.progress.1 };
-        if (is_needed || self.peer.is_none()) && now > progressed + self.settings.patience {
+        let is_stuck =
+            (is_needed || self.peer.is_none()) && now > progressed + self.settings.patience;
+        // QUIC's own timeout grows with the round trip, which a pause of the peer inflates. A dead
+        // connection that outlived the current one would take its place.
+        if is_stuck || now > self.last_packet + self.settings.patience {
             self.close(now);
         } else if is_needed && now > self.acked.1 + pause {
             // quinn deducts an acknowledgement's delay only down to the shortest round trip that it

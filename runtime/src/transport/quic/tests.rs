@@ -257,6 +257,29 @@ fn a_peer_that_has_long_been_silent_is_sent_little_and_is_found_again() {
     assert_eq!(pair.routes(), [Route::Quic; 2]);
 }
 
+/// A paused peer answers several attempts to connect late. Those connections measure round trips of
+/// seconds, so QUIC's own timeout keeps them for long.
+#[test]
+fn all_connections_to_a_silent_peer_end_together() {
+    let mut pair = Pair::connected();
+    let run_alone = |pair: &mut Pair, millis| {
+        for milli in 0..millis {
+            pair.now += MS;
+            pair.turn(0);
+            if milli % 100 == 0 {
+                pair.send(0, Stream::Log, &[(1, 10)]);
+            }
+        }
+    };
+    run_alone(&mut pair, 5100);
+    pair.nodes[0].socket.sent.take();
+    run_alone(&mut pair, 1500);
+    pair.run(500);
+    assert!(pair.links(0).iter().filter(|link| link.is_open()).count() > 2);
+    run_alone(&mut pair, 5500);
+    assert_eq!(pair.routes()[0], Route::Connecting);
+}
+
 #[test]
 fn a_send_buffer_that_others_keep_half_full_slows_a_link_and_does_not_stop_it() {
     let time = |is_half_full| {
@@ -333,13 +356,14 @@ fn a_resent_log_keeps_its_order() {
 
 #[test]
 fn no_backoff_delays_healing() {
-    for millis in [300, 2700, 4900, 5300, 60_000] {
+    // A peer that has long been silent is dialed once a second.
+    for (millis, most) in [(300, 350), (2700, 350), (4900, 350), (5300, 350), (60_000, 1150)] {
         let mut pair = Pair { loss: 1.0, ..Pair::connected() };
         pair.send(0, Stream::Long, &[(1, 1 << 20)]);
         pair.run(millis);
         pair.loss = 0.0;
         let healed = pair.until((2, 1), |pair| pair.send(0, Stream::Short, &[(2, 1)]));
-        assert!(healed < 350, "{healed} ms after a partition of {millis}");
+        assert!(healed < most, "{healed} ms after a partition of {millis}");
     }
 }
 
