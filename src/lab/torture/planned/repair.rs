@@ -104,6 +104,19 @@ fn finish_commands(site: &Site<'_>) -> Result<(), String> {
     Ok(())
 }
 
+/// Restarts a chain from a node with older data, or from the one that the command advises.
+fn rebootstrap(site: &Site<'_>, host: Host, node: u32) -> Result<(), String> {
+    let run = |node| {
+        commands::run(site, host, &format!("force-remove --from {node} --accept-loss --yes"))
+    };
+    let advice =
+        |output: &str| output.split_once(" has newer data")?.0.rsplit(' ').next()?.parse().ok();
+    match run(node)?.and_then(|done| advice(&done.output)) {
+        Some(newer) => run(newer).map(drop),
+        None => Ok(()),
+    }
+}
+
 /// Returns a command's line. If it would fetch the cluster file from a node that is down, it names
 /// another.
 fn from_running_node(site: &Site<'_>, command: &Command) -> String {
@@ -195,8 +208,7 @@ fn replace_lost_nodes(site: &Site<'_>) -> Result<Option<String>, String> {
             for member in view.members.iter().skip(1) {
                 commands::run(site, from, &format!("force-remove {member} --yes"))?;
             }
-            let line = format!("force-remove --from {survivor} --accept-loss --yes");
-            commands::run(site, from, &line)?;
+            rebootstrap(site, from, survivor)?;
         } else if members < view.needed && is_ring {
             commands::run(site, from, "force-remove --all --yes")?;
         }
