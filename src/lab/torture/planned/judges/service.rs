@@ -9,6 +9,9 @@ use std::time::Duration;
 const RESUME: Duration = Duration::from_secs(5);
 const STRIDE: Duration = Duration::from_millis(500);
 
+/// How much longer it may take after a cut that no coordinator can notice by itself.
+const CUT_MARGIN: Duration = Duration::from_secs(2);
+
 /// How long before and after `HEALTHY` nothing may have changed, for that verdict to be judged.
 pub const STEADY: Duration = Duration::from_secs(3);
 
@@ -97,6 +100,24 @@ fn awaits_missing_chain(record: &Record, span: Span) -> bool {
     taken("recover").next().is_some() && (is_missing || is_removing)
 }
 
+/// Returns whether a link between two members that are no coordinators has only just been cut.
+/// By `docs/limits.md`, that stops writes for about as long as a span.
+fn has_unnoticed_cut(record: &Record, span: Span) -> bool {
+    let is_plain_member = |host: &Host| {
+        let mut nodes = record.nodes.iter().filter(|(_, node)| node.host == *host);
+        nodes.any(|(id, node)| {
+            let mut views = record.views_during(node.chain, span).into_iter().flatten();
+            views.any(|view| view.members.contains(id) && !view.coordinators.contains(id))
+        })
+    };
+    let cuts = record.faults.iter().filter(|it| it.kind == "cut" && it.span.overlaps(span));
+    let mut recent = cuts.filter(|it| span.began < it.span.began + CUT_MARGIN);
+    recent.any(|cut| match &cut.target {
+        Target::Links(from, to) => to.len() == 1 && to.iter().chain([from]).all(is_plain_member),
+        _ => false,
+    })
+}
+
 fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> bool {
     let has_fault = |one: Host, other: Host| {
         let strikes = |target: &Target| match target {
@@ -105,7 +126,7 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
         };
         record.faults.iter().any(|fault| fault.span.overlaps(span) && strikes(&fault.target))
     };
-    if awaits_missing_chain(record, span) {
+    if awaits_missing_chain(record, span) || has_unnoticed_cut(record, span) {
         return false;
     }
     let listed = record.nodes.values().filter(|node| node.listed.overlaps(span));
