@@ -87,4 +87,10 @@ fn a_node_that_stays_outside_its_chain_holds_up_no_subscriber() {
     for line in ["SUBSCRIBE news", "PSUBSCRIBE *"] {
         assert_eq!(Client::of(&cluster, 2).try_ask(line), None, "{line}");
     }
+    // ioredis sends no command to a server that is loading.
+    assert!(Client::of(&cluster, 2).ask("INFO").contains("\nloading:0"));
+    sentinel.hears("[psubscribe [-+]sdown 2]");
+    sentinel.is("PING", "[pong ]");
+    delay_syncs(&cluster.file(), "0");
+    assert_eq!(sentinel.next(), None, "it would miss the messages on `switch-master`");
 }

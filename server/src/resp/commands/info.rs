@@ -52,7 +52,8 @@
 //!   chain; absent if there are none.
 //! - `cluster_enabled`: 1 with `cluster-mode`, and otherwise 0.
 //! - `availability_zone`: The node's zone.
-//! - `loading`: 1 while a node of a chain cannot confirm a subscription, as after its start.
+//! - `loading`: 1 while a node of a chain is cut off, or has just started and cannot confirm a
+//!   subscription.
 //!   Libraries such as ioredis wait for 0.
 //! - `master_repl_offset`: A positive number that rises with the node's writes, by which libraries
 //!   choose replicas.
@@ -252,8 +253,10 @@ fn reply(
     keys: &Lines,
 ) -> Reply {
     let is_loading = || {
-        let unready = shared.mode.unready(service);
-        shared.mode.is_chains() && unready.is_some_and(Unready::delays_subscriptions)
+        let is_starting = shared.started.elapsed() < service.deadline();
+        let holds_clients =
+            |it: Unready| it == Unready::CutOff || is_starting && it.delays_subscriptions();
+        shared.mode.is_chains() && shared.mode.unready(service).is_some_and(holds_clients)
     };
     // Sections are computed lazily, since some read files in `/proc`.
     let sections: [(&str, &dyn Fn() -> Lines); 13] = [

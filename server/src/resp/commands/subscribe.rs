@@ -18,7 +18,7 @@
 //!
 //! `SUBSCRIBE` starts only after the connection's unanswered commands, and after an answer from
 //! each chain. `RESET`, and `UNSUBSCRIBE` in a transaction, act at once. A node that is cut off or
-//! is no member of its chain closes a waiting subscriber at the deadline. `CLIENT TRACKING` waits
+//! stays outside its chain closes a waiting subscriber at the deadline. `CLIENT TRACKING` waits
 //! likewise.
 
 use crate::resp::command::{
@@ -241,6 +241,10 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
         let is_in_vain = refusal == NO_MEMBER && (has_wildcard || has.listener().is_some());
         if is_in_vain || !names.iter().all(|name| is_of_sentinels(name, topic)) {
             return Err(refusal);
+        }
+        // Anybody may publish on a name such as `reboot`, which has no sign.
+        if refusal == NO_MEMBER && can_get_messages(call, topic) {
+            listen_or_close_later(call, call.executor()?);
         }
     } else if can_get_messages(call, topic) && !call.executor()?.is_relaying() {
         // A reader has timed out since the wait, and closed only those who were registered then.

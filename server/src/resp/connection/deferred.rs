@@ -3,6 +3,7 @@
 
 use super::pipeline::invites_retry;
 use super::{Connection, SlotState};
+use crate::resp::backend::Unready;
 use crate::resp::command::{Action, Call, Change, Command, CommandResult};
 use crate::resp::item::UNAVAILABLE;
 use crate::resp::wire::Words;
@@ -148,7 +149,8 @@ impl Connection {
             let unready = self.shared.mode.unready(&*self.service);
             let lacks_a_chain =
                 self.shared.mode.chains().is_some_and(|it| it.events().lacks_a_chain());
-            unready.is_some_and(|it| !it.is_last_resort()) || lacks_a_chain
+            matches!(unready, Some(Unready::CutOff | Unready::Left | Unready::Outside))
+                || lacks_a_chain
         };
         self.ended || self.closing || since.elapsed() >= self.service.deadline() && is_lasting()
     }
