@@ -7,6 +7,7 @@ use crate::status::NodeHealth;
 use chainring_model::clocks::{Interval, Micros, State};
 use report::Report;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -15,8 +16,10 @@ use tokio::time::{Instant, sleep, timeout};
 /// anyway.
 const START_WAIT: Duration = Duration::from_millis(600);
 
-/// How long the actors wait for the time: two round trips between regions.
-const ACTORS_WAIT: Duration = Duration::from_millis(200);
+/// How long the actors wait for a peer's clock, and then for the time. Over a long link, that takes
+/// eight round trips.
+const ANSWER_WAIT: Duration = Duration::from_millis(200);
+const ACTORS_WAIT: Duration = Duration::from_millis(1500);
 
 /// The interval between polls of the UDP socket during that wait.
 const POLL: Duration = Duration::from_millis(2);
@@ -25,11 +28,13 @@ const POLL: Duration = Duration::from_millis(2);
 pub(crate) struct Clocks {
     pub time: Arc<Time>,
     report: watch::Sender<Report>,
+    /// Whether a peer has answered with its clock.
+    has_answer: AtomicBool,
 }
 
 impl Clocks {
     pub fn new(time: Arc<Time>) -> Self {
-        Clocks { time, report: watch::Sender::default() }
+        Clocks { time, report: watch::Sender::default(), has_answer: false.into() }
     }
 
     /// Waits until the nodes agree on the time, for at most [`START_WAIT`].
@@ -40,8 +45,9 @@ impl Clocks {
     /// Waits briefly for the time, and calls `receive` meanwhile. Other nodes' commands reach the
     /// actors before any client of this node does, and would find expired keys without the time.
     pub async fn precede_actors(&self, mut receive: impl FnMut()) {
-        let end = Instant::now() + ACTORS_WAIT;
-        while !self.has_time() && Instant::now() < end {
+        let began = Instant::now();
+        let limit = || if self.has_answer.load(Relaxed) { ACTORS_WAIT } else { ANSWER_WAIT };
+        while !self.has_time() && began.elapsed() < limit() {
             receive();
             sleep(POLL).await;
         }
@@ -61,6 +67,7 @@ impl Clocks {
 
     /// Updates the clock skew report, and logs it if the set of skewed clocks has changed.
     pub fn update_report(&self, node: u32, own: Micros, state: &State) {
+        self.has_answer.fetch_or(!state.answers.is_empty(), Relaxed);
         let peers =
             state.answers.iter().map(|(peer, (clock, _))| (crate::status::number(*peer), *clock));
         let report = Report::new(state.offset(), own, peers.chain([(node, Interval(own, own))]));
