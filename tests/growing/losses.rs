@@ -36,6 +36,12 @@ fn a_recovered_chain_serves_only_once_it_knows_which_keys_have_moved() {
     assert!(Client::of(&cluster, 2).ask("SET cart:1 lost").starts_with("-TRYAGAIN"));
     let refusal = cluster.operate("chains remove 2").unwrap_err();
     assert!(refusal.contains("recover --accept-loss"), "{refusal}");
+    let status = cluster.words();
+    assert!(status.starts_with("DOWN") && !status.contains("it has no keys"), "{status}");
+    cluster.kill(2);
+    std::fs::write(cluster.dir.path().join("node-3/recoveries.json"), "").unwrap();
+    cluster.restart(2);
+    assert!(Client::of(&cluster, 2).ask("SET cart:1 lost").starts_with("-TRYAGAIN"));
     cluster.restart(3);
     eventually("it serves", || Client::of(&cluster, 2).ask("APPEND cart:1 er") == "5");
     assert_eq!(ask(&cluster, 3, "GET cart:1; GET other"), "older; 1");

@@ -22,6 +22,7 @@ impl<P: Operate> Context<P> {
     /// Returns the node's current problems and warnings.
     pub fn health(&self) -> NodeHealth {
         let store = self.dir.join(Role::Replica.name()).join(DATA);
+        let awaited_chains = lock(&self.findings.awaited_chains).clone();
         let mut health = NodeHealth {
             wire_version: Some(WIRE_VERSION.into()),
             store_version: Some(FORMAT),
@@ -34,8 +35,9 @@ impl<P: Operate> Context<P> {
             moving: lock(&self.findings.moving).clone(),
             operations: self.operations(),
             taken_out: lock(&self.findings.taken_out).clone(),
-            chains_with_keys: lock(&self.findings.chains_with_keys).clone(),
-            awaited_chains: lock(&self.findings.awaited_chains).clone(),
+            // A recovered chain's map may lack the keys that have moved to an awaited chain.
+            chains_with_keys: &*lock(&self.findings.chains_with_keys) | &awaited_chains,
+            awaited_chains,
             ..NodeHealth::default()
         };
         self.access.report(&mut health);

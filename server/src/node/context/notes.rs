@@ -25,6 +25,11 @@ impl Note {
         (Note { path, saved, has_failed: false }, value)
     }
 
+    /// Returns whether there is such a file, even if it is damaged.
+    pub fn exists(&self) -> bool {
+        self.path.exists()
+    }
+
     /// Writes a value durably, unless the file has it. Returns whether it has it now.
     pub async fn save(&mut self, value: &impl Serialize) -> bool {
         // Numbers and lists of them can always be encoded.

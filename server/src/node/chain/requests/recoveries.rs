@@ -22,13 +22,17 @@ const INTERVAL: Duration = Duration::from_millis(200);
 pub(super) struct Recoveries {
     node: Arc<Context<ChainProtocol>>,
     trusts: Mutex<BTreeMap<u32, Trust>>,
+    /// Whether the file was damaged. Any recovery since a chain's creation may then be unconfirmed.
+    has_lost_trusts: bool,
 }
 
 impl Recoveries {
     /// Reads what the node has saved.
     pub fn open(node: &Arc<Context<ChainProtocol>>) -> (Self, Note) {
         let (note, saved) = Note::open(&node.dir, FILE);
-        (Recoveries { node: Arc::clone(node), trusts: Mutex::new(saved.unwrap_or_default()) }, note)
+        let has_lost_trusts = saved.is_none() && note.exists();
+        let trusts = Mutex::new(saved.unwrap_or_default());
+        (Recoveries { node: Arc::clone(node), trusts, has_lost_trusts }, note)
     }
 
     /// Calls `with` once the trust has seen the gateway's view, unless the gateway has not started.
@@ -37,6 +41,9 @@ impl Recoveries {
         let mut trusts = lock(&self.trusts);
         let trust = match trusts.entry(chain) {
             Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) if self.has_lost_trusts => {
+                new.insert(Trust::new(self.node.with_roster(|it| it.first_view(chain + 1))))
+            }
             Entry::Vacant(new) => new.insert(Trust::new(gateway.first_view()?)),
         };
         gateway.with_view(|view| trust.see(view));
