@@ -145,6 +145,26 @@ fn each_master_takes_a_change_of_functions_and_status_names_a_difference() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn switching_the_mode_off_deletes_no_library_that_only_one_chain_has() {
+    let cluster = two_shards();
+    let load = "FUNCTION LOAD #!lua~name=l\nredis.register_function('f',function()~return~1~end)";
+    assert_eq!(ask(&cluster, 1, load), "l");
+    eventually("status says so", || cluster.words().contains("have different functions"));
+    let text = std::fs::read_to_string(cluster.file()).unwrap();
+    let text = text.replace("cluster-mode = true", "cluster-mode = false");
+    chainring::config::write(&cluster.file(), &text).unwrap();
+    eventually("it is off", || ranges(&cluster, 0).len() == 1);
+    // The chains are compared every two seconds.
+    let switched = std::time::Instant::now();
+    eventually("they have been compared", || {
+        assert_eq!(ask(&cluster, 1, "FCALL f 1 a"), "1");
+        switched.elapsed().as_secs() >= 5
+    });
+    assert!(cluster.words().contains("have different functions"));
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn notifications_and_subscribers_add_up_over_the_shards() {
     let cluster = two_shards();
     ask(&cluster, 0, "CONFIG SET notify-keyspace-events E$");

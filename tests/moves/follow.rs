@@ -263,6 +263,26 @@ fn an_idle_source_is_asked_more_often_than_the_cluster_is_written_to() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_load_that_is_sent_again_reaches_an_importing_chain() {
+    use crate::batches::client::Client;
+    let Some((redis, mut cluster)) = set_up("2") else { return };
+    cluster.until_newest_level();
+    let _import = Import::start(&redis, &cluster, "--follow");
+    await_state(&cluster, "following");
+    cluster.kill(1);
+    let load = "FUNCTION LOAD #!lua~name=l\nredis.register_function('f',function()~return~1~end)";
+    let call = |chain| format!("FCALL f 1 {}", crate::any_node::key_of_chain(chain, 2));
+    eventually("the first chain has it", || {
+        Client::of(&cluster, 0).ask(load);
+        Client::of(&cluster, 0).ask(&call(0)) == "1"
+    });
+    cluster.restart(1);
+    eventually("it is answered", || Client::of(&cluster, 0).ask(load).contains("already exists"));
+    eventually("the second chain has it", || Client::of(&cluster, 0).ask(&call(1)) == "1");
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_library_is_overwritten_only_with_replace() {
     let Some((mut redis, cluster)) = set_up("1") else { return };
     let connection = &mut cluster.connect(0);

@@ -46,7 +46,8 @@ pub(in crate::resp) async fn change(
     }
     let rounds = &executor.copies()[content as usize];
     let importing = rounds.join(|| copy_to_all(executor, content)).await.map_err(|_| IN_PART)?;
-    for chain in importing.into_iter().filter(|_| !reply.starts_with(b"-")) {
+    // Chain 0 refuses a change that is sent again, which these chains may still lack.
+    for chain in importing.into_iter().filter(|_| !is_error_except(&reply, &[OF_LIBRARY])) {
         let theirs = at(chain).await.map_err(|_| IN_PART)?;
         if is_error_except(&theirs, &[OF_LIBRARY, OF_FUNCTION]) {
             return Err(IN_PART);
@@ -140,9 +141,11 @@ async fn differing(span: Span<'_>) -> Result<Vec<u32>, Miss> {
 }
 
 /// At the head of chain 0, finishes the copies that a fault has interrupted, and reports the chains
-/// that stay different. Copies take time, so a difference counts if it is seen twice.
+/// that stay different. Copies take time, so a difference counts if it is seen twice. One that is
+/// left from cluster mode is only reported, since a copy would delete what a client has loaded.
 pub(crate) async fn keep_shared_rows_equal(executor: Executor) {
     let mut before = Vec::new();
+    let mut is_from_cluster_mode = false;
     loop {
         sleep(COMPARISON).await;
         let mut found = Vec::new();
@@ -154,11 +157,13 @@ pub(crate) async fn keep_shared_rows_equal(executor: Executor) {
             found =
                 super::run(&executor, Scope::Cluster, None, differing).await.unwrap_or_default();
         }
+        is_from_cluster_mode =
+            executor.is_in_cluster_mode() || is_from_cluster_mode && !found.is_empty();
         let mut lasting = std::mem::replace(&mut before, found);
         lasting.retain(|chain| before.contains(chain));
-        if !lasting.is_empty() && !executor.is_in_cluster_mode() && !executor.is_importing() {
+        if !lasting.is_empty() && !is_from_cluster_mode && !executor.is_importing() {
             let chains = Vec::from_iter(lasting.iter().map(|chain| chain + 1));
-            info!(?chains, "copying the functions of chain 1 to chains that have other ones");
+            warn!(?chains, "copying the functions of chain 1 to chains that have other ones");
             let rounds = &executor.copies()[Content::All as usize];
             if let Ok(importing) = rounds.join(|| copy_to_all(&executor, Content::All)).await {
                 lasting.retain(|chain| importing.contains(chain));
