@@ -79,6 +79,12 @@ pub fn plan(seed: u64, kinds: &[&'static Kind]) -> String {
         // One episode in four overlaps the next.
         draw.now = if draw.chance(0.25) { began } else { draw.now } + draw.between(0.05, 6.0);
     }
+    if draw.header.contains("earlier") {
+        // Nothing shuts out a paused restore of an earlier release.
+        for (_, line) in draw.steps.iter_mut().filter(|(_, line)| line.contains("$ restore ")) {
+            line.truncate(line.find(" ; pause ").unwrap_or(line.len()));
+        }
+    }
     draw.steps.sort_by(|one, other| one.0.total_cmp(&other.0));
     let steps = draw.steps.iter().map(|(time, text)| format!("{time:.3}s {text}"));
     let lines = [format!("# seed {seed}"), cluster].into_iter().chain(draw.header).chain(steps);
