@@ -102,6 +102,17 @@ pub fn release() {
     RELEASE.get().inspect(|release| release());
 }
 
+/// Turns transparent huge pages off for this process. mimalloc asks for them, so a node would keep
+/// 2 MiB for each page that any of its threads has touched, and clear 2 MiB again for each that it
+/// has released.
+pub(crate) fn disable_huge_pages() {
+    // SAFETY: the call has no preconditions, and changes no contents.
+    #[cfg(target_os = "linux")]
+    unsafe {
+        libc::prctl(libc::PR_SET_THP_DISABLE, 1usize, 0usize, 0usize, 0usize);
+    }
+}
+
 /// Returns the memory that LMDB has freed to the system.
 pub(crate) fn release_malloc_memory() {
     // SAFETY: the call has no preconditions.

@@ -23,6 +23,11 @@ pub fn add_routes<Msg>(
     routes.add(actor, (client, Box::new(listener)));
 }
 
+/// Keeps the resident memory of a long-running process close to what it uses.
+pub fn disable_huge_pages() {
+    crate::allocator::disable_huge_pages();
+}
+
 /// Tells a trace of an actor that a running process adds. This has to precede the actor's first
 /// step. `about` describes the process with that actor.
 pub fn trace_added(id: Id, about: &str, trace: &mut Vec<u8>) {

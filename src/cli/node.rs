@@ -185,6 +185,7 @@ pub fn run_with(
     args: &NodeArgs,
     options: impl FnOnce(&Cluster, u32) -> Result<NodeOptions, String>,
 ) -> Result<ExitCode, String> {
+    chainring_runtime::internal::disable_huge_pages();
     if args.with_parent {
         parent::end_with_parent()
             .map_err(|error| format!("cannot arrange to exit with the parent process: {error}"))?;
