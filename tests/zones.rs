@@ -118,3 +118,16 @@ fn status_names_a_machine_that_has_two_of_three_nodes() {
         cluster.words().contains("without the machine 127.0.0.1, chain 1 has no majority")
     });
 }
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_new_zone_keeps_a_listening_address_that_only_the_nodes_own_file_has() {
+    let mut cluster = Cluster::start(2);
+    cluster.until_newest_level();
+    let line = format!("resp = \"{}\"\n", cluster.resp[1]);
+    let listen = format!("resp-listen = \"{}\"\n", cluster.resp[1]);
+    cluster.restart_with(1, |text| text.replace(&line, &format!("{line}{listen}")));
+    cluster.until_healthy();
+    cluster.operate("move 2 --zone z").unwrap();
+    assert!(std::fs::read_to_string(cluster.file()).unwrap().contains(&listen));
+}

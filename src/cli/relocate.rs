@@ -9,7 +9,7 @@
 use crate::cli::common::Where;
 use crate::cli::common::chains::allow_zone;
 use crate::cli::common::file::base_of;
-use crate::cli::common::members::{Change, spread};
+use crate::cli::common::members::{Change, Known, spread};
 use crate::cli::common::newcomer::Listen;
 use crate::cli::common::{file::quoted, zones};
 use crate::cli::me;
@@ -56,7 +56,8 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
         .ok()
         .flatten()
         .inspect(|saved| members.merge(saved));
-    let old = members.addresses(id).ok_or_else(|| format!("node {id} has been removed"))?.clone();
+    let listed = members.addresses(id).ok_or_else(|| format!("node {id} has been removed"))?;
+    let old = with_own_listening(listed, id, &change.known);
     let mut new = old.clone();
     // The old listening address does not carry over to a new announced address.
     if let Some(udp) = &args.udp {
@@ -93,6 +94,18 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     let start = if change.known.answers(id) { "Restart" } else { "Start" };
     say!("{start} it with this file: {} node --config {} --id {id}", me(), quoted(file));
     Ok(ExitCode::SUCCESS)
+}
+
+/// Adds the listening addresses that only a running node's own file has. A move replaces its table.
+fn with_own_listening(listed: &Addresses, id: u32, known: &Known) -> Addresses {
+    let mut addresses = listed.clone();
+    let node = known.answering.iter().find(|(other, _)| *other == id);
+    let own = node.and_then(|(_, remote)| remote.members().addresses(id));
+    if let Some(own) = own.filter(|own| (&own.udp, &own.resp) == (&listed.udp, &listed.resp)) {
+        addresses.udp_listen = own.udp_listen.or(listed.udp_listen);
+        addresses.resp_listen = own.resp_listen.or(listed.resp_listen);
+    }
+    addresses
 }
 
 /// Refuses addresses at which nobody could reach the node.
