@@ -120,6 +120,21 @@ fn a_sentinel_announces_a_switch_from_a_node_that_is_gone() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_sentinel_that_has_left_its_chain_announces_a_switch_to_a_member() {
+    let mut cluster = Cluster::start(4);
+    cluster.until_newest_level();
+    cluster.operate("leave 4 --wait").unwrap();
+    let mut client = Client::of(&cluster, 3);
+    client.ask("SUBSCRIBE +switch-master");
+    cluster.kill(0);
+    let [old, second, third] = [0, 1, 2].map(|it| cluster.resp[it].to_string().replace(':', " "));
+    let switch = client.next().unwrap();
+    assert!(switch.contains(&format!("mymaster {old} ")), "{switch}");
+    assert!(switch.contains(&second) || switch.contains(&third), "{switch}");
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn every_reader_of_a_stream_is_woken_also_after_a_change_of_head() {
     let mut cluster = Cluster::start(3);
     let mut producer = Client::of(&cluster, 1);

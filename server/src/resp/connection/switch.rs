@@ -2,8 +2,8 @@
 //!
 //! Each node reports itself as the master. When another node fails, this node announces a switch
 //! from the failed node to itself, which moves clients whose connection to the failed node hangs
-//! instead of closing. A node that cannot reach half of the cluster announces nothing, since it may
-//! itself be partitioned.
+//! instead of closing. A node outside its chain names a ready peer in its place. A node that cannot
+//! reach half of the cluster announces nothing, since it may itself be partitioned.
 
 use super::{Connection, Finished};
 use crate::address::Address;
@@ -12,6 +12,7 @@ use crate::resp::words::pattern;
 use crate::resp::{ClientAddresses, Unready};
 use chainring_commands::Reply;
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -71,13 +72,24 @@ impl Connection {
             let ClientAddresses { own, others } = service.doors();
             let own = service.announced(None).or(own.map(Address::from));
             let own = own.filter(Address::is_specified).unwrap_or_else(|| local.into());
-            let serves = mode.unready(&*service).is_none_or(Unready::is_last_resort);
-            let is_well = 2 * gone.len() <= others.len() && serves;
-            let has_left = |node: &u32| is_well && gone.contains(node) && !before.contains(node);
-            let left = others.iter().filter(|(node, _)| has_left(node));
-            let previous =
-                left.map(|(node, at)| service.announced(Some(*node)).unwrap_or((*at).into()));
-            let switches = previous.map(|old| [old, own.clone()]).collect();
+            let address = |(node, at): &(u32, SocketAddr)| {
+                service.announced(Some(*node)).unwrap_or((*at).into())
+            };
+            let new = match mode.unready(&*service) {
+                _ if 2 * gone.len() > others.len() => None,
+                Some(Unready::CutOff) => None,
+                Some(unready) if !unready.is_last_resort() => {
+                    let peers = mode.chains().map(|it| it.node().peers()).unwrap_or_default();
+                    let is_ready = |node| peers.get(node).is_some_and(|it| it.is_ready);
+                    others
+                        .iter()
+                        .find(|(node, _)| is_ready(node) && !gone.contains(node))
+                        .map(address)
+                }
+                _ => Some(own),
+            };
+            let left = others.iter().filter(|it| gone.contains(&it.0) && !before.contains(&it.0));
+            let switches = left.filter_map(|old| Some([address(old), new.clone()?])).collect();
             Finished::Switched(switches, gone)
         }));
     }
