@@ -52,8 +52,7 @@
 //!   chain; absent if there are none.
 //! - `cluster_enabled`: 1 with `cluster-mode`, and otherwise 0.
 //! - `availability_zone`: The node's zone.
-//! - `loading`: 1 while a node of a chain is cut off, or has just started and cannot confirm a
-//!   subscription.
+//! - `loading`: 1 while a node of a chain has just started, and cannot confirm a subscription.
 //!   Libraries such as ioredis wait for 0.
 //! - `master_repl_offset`: A positive number that rises with the node's writes, by which libraries
 //!   choose replicas.
@@ -253,10 +252,10 @@ fn reply(
     keys: &Lines,
 ) -> Reply {
     let is_loading = || {
-        let is_starting = shared.started.elapsed() < service.deadline();
-        let holds_clients =
-            |it: Unready| it == Unready::CutOff || is_starting && it.delays_subscriptions();
-        shared.mode.is_chains() && shared.mode.unready(service).is_some_and(holds_clients)
+        // ioredis sends no command to a server that is loading, so this must not last.
+        shared.mode.is_chains()
+            && shared.started.elapsed() < service.deadline()
+            && shared.mode.unready(service).is_some_and(Unready::delays_subscriptions)
     };
     // Sections are computed lazily, since some read files in `/proc`.
     let sections: [(&str, &dyn Fn() -> Lines); 13] = [
