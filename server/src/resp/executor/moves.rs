@@ -257,8 +257,8 @@ impl Executor {
         problems.extend(lock(&self.0.chains.differing).iter().map(|chain| {
             format!(
                 "chains 1 and {} have different functions or a different notify-keyspace-events: \
-                 repeat the last FUNCTION or CONFIG SET command, after CHAINRING ALLCHAINS. Outside \
-                 cluster mode, the functions of chain 1 replace those of the others",
+                 repeat the last FUNCTION or CONFIG SET command, after CHAINRING ALLCHAINS. \
+                 Outside cluster mode, the functions of chain 1 replace those of the others",
                 chain + 1
             )
         }));

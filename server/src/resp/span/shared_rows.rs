@@ -132,12 +132,24 @@ async fn copy(span: &Span<'_>, copier: Copier) -> Result<Option<u32>, Miss> {
     }
 }
 
-/// Returns the chains whose digest differs from that of chain 0, among those that answer.
-async fn differing(span: Span<'_>) -> Result<Vec<u32>, Miss> {
+/// The result of comparing each chain's digest with that of chain 0.
+#[derive(Default)]
+struct Comparison {
+    /// The chains that have answered with another digest.
+    differing: Vec<u32>,
+    /// Whether all have answered with the same.
+    are_equal: bool,
+}
+
+async fn compare(span: Span<'_>) -> Result<Comparison, Miss> {
     let digests = join_all(span.chains.iter().map(|it| ask(&span, *it, &Request::Digest))).await;
     let first = digests[0].clone()?;
     let differs = |digest: &Result<Response, Miss>| digest.as_ref().is_ok_and(|it| *it != first);
-    Ok(span.chains.iter().zip(&digests).filter(|it| differs(it.1)).map(|it| *it.0).collect())
+    let differing = span.chains.iter().zip(&digests).filter(|it| differs(it.1)).map(|it| *it.0);
+    Ok(Comparison {
+        differing: differing.collect(),
+        are_equal: digests.iter().all(|digest| digest.as_ref().is_ok_and(|it| *it == first)),
+    })
 }
 
 /// At the head of chain 0, finishes the copies that a fault has interrupted, and reports the chains
@@ -148,18 +160,17 @@ pub(crate) async fn keep_shared_rows_equal(executor: Executor) {
     let mut is_from_cluster_mode = false;
     loop {
         sleep(COMPARISON).await;
-        let mut found = Vec::new();
+        let mut found = Comparison::default();
         if executor.node().own_chain() == 0
             && executor.node().is_head()
             && executor.map().active().len() > 1
             && executor.level().copies_shared_rows()
         {
-            found =
-                super::run(&executor, Scope::Cluster, None, differing).await.unwrap_or_default();
+            found = super::run(&executor, Scope::Cluster, None, compare).await.unwrap_or_default();
         }
         is_from_cluster_mode =
-            executor.is_in_cluster_mode() || is_from_cluster_mode && !found.is_empty();
-        let mut lasting = std::mem::replace(&mut before, found);
+            executor.is_in_cluster_mode() || is_from_cluster_mode && !found.are_equal;
+        let mut lasting = std::mem::replace(&mut before, found.differing);
         lasting.retain(|chain| before.contains(chain));
         if !lasting.is_empty() && !is_from_cluster_mode && !executor.is_importing() {
             let chains = Vec::from_iter(lasting.iter().map(|chain| chain + 1));
