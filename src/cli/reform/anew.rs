@@ -96,7 +96,7 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
     let refused = refused.map(|why| format!(" (node {from} said: {why})")).unwrap_or_default();
     Err(format!(
         "the coordinators did not decide within {} s: a majority of them must be up, and must not \
-         hear from node {lost}{refused}",
+         hear from node {lost}{refused}. If most coordinators are lost, run `recover` first",
         PATIENCE.as_secs()
     ))
 }
