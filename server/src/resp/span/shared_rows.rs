@@ -161,8 +161,10 @@ pub(crate) async fn keep_shared_rows_equal(executor: Executor) {
     loop {
         sleep(COMPARISON).await;
         let mut found = Comparison::default();
+        let is_head = executor.node().is_head();
+        // Any member may become the head, and must know by then that such a difference is gone.
         if executor.node().own_chain() == 0
-            && executor.node().is_head()
+            && (is_head || is_from_cluster_mode && !executor.is_in_cluster_mode())
             && executor.map().active().len() > 1
             && executor.level().copies_shared_rows()
         {
@@ -171,7 +173,7 @@ pub(crate) async fn keep_shared_rows_equal(executor: Executor) {
         is_from_cluster_mode =
             executor.is_in_cluster_mode() || is_from_cluster_mode && !found.are_equal;
         let mut lasting = std::mem::replace(&mut before, found.differing);
-        lasting.retain(|chain| before.contains(chain));
+        lasting.retain(|chain| is_head && before.contains(chain));
         if !lasting.is_empty() && !is_from_cluster_mode && !executor.is_importing() {
             let chains = Vec::from_iter(lasting.iter().map(|chain| chain + 1));
             warn!(?chains, "copying the functions of chain 1 to chains that have other ones");
