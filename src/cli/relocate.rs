@@ -82,6 +82,12 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     let moved =
         change.file.with_members(&members).map_err(|why| format!("node {id} stays: {why}"))?;
     let told = change.commit(&moved)?;
+    if !change.known.answers(id) && !node.directory(base_of(file)).exists() {
+        say!(
+            "note: this replaces the addresses in the own file of node {id}. If only that has \
+             `udp-listen` or `resp-listen`, give them to this command too."
+        );
+    }
     if let Some(zone) = args.zone.as_ref() {
         say!("node {id} is in zone {zone}.");
         if is_in_place {
@@ -101,7 +107,10 @@ fn with_own_listening(listed: &Addresses, id: u32, known: &Known) -> Addresses {
     let mut addresses = listed.clone();
     let node = known.answering.iter().find(|(other, _)| *other == id);
     let own = node.and_then(|(_, remote)| remote.members().addresses(id));
-    if let Some(own) = own.filter(|own| (&own.udp, &own.resp) == (&listed.udp, &listed.resp)) {
+    let is_current = |own: &Addresses| {
+        (own.moves, &own.udp, &own.resp) == (listed.moves, &listed.udp, &listed.resp)
+    };
+    if let Some(own) = own.filter(|own| is_current(own)) {
         addresses.udp_listen = own.udp_listen.or(listed.udp_listen);
         addresses.resp_listen = own.resp_listen.or(listed.resp_listen);
     }
