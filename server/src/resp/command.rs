@@ -326,9 +326,7 @@ impl<'a> Call<'a> {
 
     /// Lists the nodes that are dead, or cannot reach most of their chain.
     pub(super) fn unusable_nodes(&self) -> BTreeSet<u32> {
-        let mut nodes = self.service.gone();
-        nodes.extend(self.shared.mode.chains().iter().flat_map(|it| it.node().out_of_contact()));
-        nodes
+        self.shared.mode.unusable_nodes(&**self.service)
     }
 
     /// Counts the slots whose chain has no usable node. There are none outside cluster mode.

@@ -33,7 +33,7 @@ mod role;
 mod scan;
 mod script;
 mod select;
-mod sentinel;
+pub(super) mod sentinel;
 mod slowlog;
 mod subscribe;
 mod tracking;

@@ -3,6 +3,7 @@
 use super::backend::Unready;
 use super::executor::Executor;
 use super::service::DynService;
+use std::collections::BTreeSet;
 
 /// What executes a server's commands on keys.
 #[derive(Clone, Debug)]
@@ -52,6 +53,13 @@ impl Mode {
     /// Returns whether each key needs its own request, so that order is kept only for each key.
     pub fn sends_by_key(&self) -> bool {
         matches!(self, Mode::Ring(_) | Mode::Service)
+    }
+
+    /// Lists the nodes that are dead, or cannot reach most of their chain.
+    pub(super) fn unusable_nodes(&self, service: &dyn DynService) -> BTreeSet<u32> {
+        let mut nodes = service.gone();
+        nodes.extend(self.chains().iter().flat_map(|it| it.node().out_of_contact()));
+        nodes
     }
 
     /// Returns why the server is not ready, unless it is.

@@ -304,7 +304,7 @@ fn other_nodes(call: &Call<'_>) -> Vec<(u32, Node)> {
         let offset = peer.and_then(|peer| peer.committed).unwrap_or(own_offset);
         (id, Node { address, health, offset })
     };
-    others(call).into_iter().map(node).collect()
+    others(&**call.service).into_iter().map(node).collect()
 }
 
 /// Makes one shard of all live nodes.

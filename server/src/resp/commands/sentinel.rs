@@ -17,7 +17,9 @@ use crate::address::Address;
 use crate::resp::backend::Unready;
 use crate::resp::command::{Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::info_cache;
+use crate::resp::mode::Mode;
 use crate::resp::secrets::Secrets;
+use crate::resp::service::DynService;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::printable;
 use chainring_commands::Reply;
@@ -33,7 +35,7 @@ pub(super) const SENTINEL: Command = Command {
     differs: Some((
         "SENTINEL",
         "every node is a sentinel whose master is itself; `+switch-master` announces a switch to \
-         it from each node that is gone",
+         it, or to a ready node, from each node that is gone",
     )),
     subcommands: &[CKQUORUM, GET_MASTER, MASTER, MASTERS, MYID, REPLICAS, SENTINELS, SLAVES, HELP],
     ..ROW
@@ -126,9 +128,9 @@ pub(super) fn own(call: &Call<'_>) -> Address {
 }
 
 /// Returns the id and address of each other node whose address is not a wildcard.
-pub(super) fn others(call: &Call<'_>) -> Vec<(u32, Address)> {
-    let advertised = |node, at| call.service.announced(Some(node)).unwrap_or(at);
-    let others = call.service.doors().others.into_iter();
+pub(super) fn others(service: &dyn DynService) -> Vec<(u32, Address)> {
+    let advertised = |node, at| service.announced(Some(node)).unwrap_or(at);
+    let others = service.doors().others.into_iter();
     let others = others.map(|(node, at)| (node, advertised(node, at.into())));
     others.filter(|(_, address)| address.is_specified()).collect()
 }
@@ -148,12 +150,17 @@ fn chosen(call: &Call<'_>) -> Option<Address> {
         Some(Unready::CutOff) => return None,
         Some(unready) => unready,
     };
-    let peers = call.executor().ok()?.node().peers();
-    let unusable = call.unusable_nodes();
+    let other = ready_peer(&call.shared.mode, &**call.service);
+    other.or_else(|| unready.is_last_resort().then(|| own(call)))
+}
+
+/// Returns the address of another node that is ready.
+pub(in crate::resp) fn ready_peer(mode: &Mode, service: &dyn DynService) -> Option<Address> {
+    let peers = mode.executor()?.node().peers();
+    let unusable = mode.unusable_nodes(service);
     let is_ready =
         |node: &u32| peers.get(node).is_some_and(|it| it.is_ready) && !unusable.contains(node);
-    let other = others(call).into_iter().find(|(node, _)| is_ready(node));
-    other.map(|(_, address)| address).or_else(|| unready.is_last_resort().then(|| own(call)))
+    others(service).into_iter().find(|(node, _)| is_ready(node)).map(|(_, address)| address)
 }
 
 fn address(call: &mut Call<'_>) -> CommandResult {
@@ -189,7 +196,7 @@ fn master(call: &Call<'_>, name: &[u8], address: &Address) -> Reply {
 /// Describes the other nodes as sentinels.
 fn sentinels(call: &mut Call<'_>) -> CommandResult {
     note(call);
-    let others = others(call).into_iter();
+    let others = others(&**call.service).into_iter();
     let each = |(node, address): (u32, Address)| {
         let run = format!("{node:040x}");
         let name = format!("node-{node}");

@@ -7,6 +7,7 @@
 
 use super::{Connection, Finished};
 use crate::address::Address;
+use crate::resp::commands::sentinel::ready_peer;
 use crate::resp::topic::Topic;
 use crate::resp::words::pattern;
 use crate::resp::{ClientAddresses, Unready};
@@ -78,14 +79,7 @@ impl Connection {
             let new = match mode.unready(&*service) {
                 _ if 2 * gone.len() > others.len() => None,
                 Some(Unready::CutOff) => None,
-                Some(unready) if !unready.is_last_resort() => {
-                    let peers = mode.chains().map(|it| it.node().peers()).unwrap_or_default();
-                    let is_ready = |node| peers.get(node).is_some_and(|it| it.is_ready);
-                    others
-                        .iter()
-                        .find(|(node, _)| is_ready(node) && !gone.contains(node))
-                        .map(address)
-                }
+                Some(unready) if !unready.is_last_resort() => ready_peer(&mode, &*service),
                 _ => Some(own),
             };
             let left = others.iter().filter(|it| gone.contains(&it.0) && !before.contains(&it.0));
