@@ -84,9 +84,8 @@ fn an_interrupted_join_is_completed_only_by_one_with_its_zone() {
     assert!(join("east").contains("node 4 is in"));
 }
 
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
-fn an_old_file_of_a_stopped_cluster_does_not_bring_a_removed_chain_back() {
+/// Returns a stopped cluster whose chain 2 was removed, and its file from before that.
+fn stopped_after_a_removal() -> (Cluster, String) {
     let mut cluster = Cluster::start(1);
     cluster.until_newest_level();
     cluster.operate("chains add --host 127.0.0.2").unwrap();
@@ -94,6 +93,13 @@ fn an_old_file_of_a_stopped_cluster_does_not_bring_a_removed_chain_back() {
     let old = std::fs::read_to_string(cluster.file()).unwrap();
     cluster.operate("chains remove 2").unwrap();
     cluster.kill(0);
+    (cluster, old)
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn an_old_file_of_a_stopped_cluster_does_not_bring_a_removed_chain_back() {
+    let (cluster, old) = stopped_after_a_removal();
     chainring::config::write(&cluster.file(), &old).unwrap();
     let said = cluster.operate("chains add --host 127.0.0.3").unwrap();
     assert!(said.contains("Chain 2 is in") && said.contains("--id 3 --init"), "{said}");
@@ -102,13 +108,7 @@ fn an_old_file_of_a_stopped_cluster_does_not_bring_a_removed_chain_back() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_node_refuses_a_file_that_adds_a_chain_after_a_removed_one() {
-    let mut cluster = Cluster::start(1);
-    cluster.until_newest_level();
-    cluster.operate("chains add --host 127.0.0.2").unwrap();
-    cluster.until_gateways();
-    let old = std::fs::read_to_string(cluster.file()).unwrap();
-    cluster.operate("chains remove 2").unwrap();
-    cluster.kill(0);
+    let (mut cluster, old) = stopped_after_a_removal();
     let elsewhere = tempfile::tempdir().unwrap();
     let copy = elsewhere.path().join("cluster.toml");
     chainring::config::write(&copy, &old).unwrap();
