@@ -126,7 +126,7 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
         };
         record.faults.iter().any(|fault| fault.span.overlaps(span) && strikes(&fault.target))
     };
-    if awaits_missing_chain(record, span) || has_unnoticed_cut(record, span) {
+    if awaits_missing_chain(record, span) || !record.is_ring && has_unnoticed_cut(record, span) {
         return false;
     }
     let listed = record.nodes.values().filter(|node| node.listed.overlaps(span));
