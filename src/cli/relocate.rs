@@ -84,8 +84,8 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     let told = change.commit(&moved)?;
     if !change.known.answers(id) && !node.directory(base_of(file)).exists() {
         say!(
-            "note: this replaces the addresses in the own file of node {id}. If only that has \
-             `udp-listen` or `resp-listen`, give them to this command too."
+            "note: these addresses replace those in the file on node {id}'s machine. If that file \
+             sets `udp-listen` or `resp-listen`, repeat this command with those options."
         );
     }
     if let Some(zone) = args.zone.as_ref() {
