@@ -3,7 +3,19 @@
 
 use futures_util::future::BoxFuture;
 use std::any::Any;
+use std::io;
+use std::time::Duration;
+use tokio::runtime::{Builder, Runtime};
 use tokio::task::{AbortHandle, JoinError, JoinSet};
+
+/// How long an idle thread for blocking work lives. A node polls some files every second, and idle
+/// threads take turns at that. With tokio's 10 s, all threads of the busiest moment would stay.
+const KEEP_ALIVE: Duration = Duration::from_millis(1500);
+
+/// Builds the runtime of one of a node's threads.
+pub(crate) fn runtime() -> io::Result<Runtime> {
+    Builder::new_current_thread().enable_all().thread_keep_alive(KEEP_ALIVE).build()
+}
 
 /// Adds [`spawn_boxed`](Self::spawn_boxed) to [`JoinSet`].
 pub(crate) trait SpawnBoxed<T> {
@@ -30,8 +42,31 @@ pub(crate) fn spawn_blocking<T: Send + 'static>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::mpsc;
-    use std::time::Duration;
+    use std::cell::Cell;
+    use std::sync::{Arc, Barrier, mpsc};
+    use std::time::Instant;
+
+    #[test]
+    fn most_threads_of_a_burst_end_although_work_keeps_coming() {
+        thread_local!(static HELD: Cell<Option<Arc<Barrier>>> = const { Cell::new(None) });
+        let barrier = Arc::new(Barrier::new(32));
+        let work = || {
+            let barrier = Arc::clone(&barrier);
+            spawn_blocking(move || {
+                barrier.wait();
+                HELD.set(Some(barrier));
+            })
+        };
+        runtime().unwrap().block_on(async {
+            futures_util::future::join_all((0..32).map(|_| work())).await;
+            let start = Instant::now();
+            while Arc::strong_count(&barrier) > 16 {
+                assert!(start.elapsed() < Duration::from_secs(60), "the threads stay");
+                spawn_blocking(|| ()).await.unwrap();
+                tokio::time::sleep(Duration::from_millis(200)).await;
+            }
+        });
+    }
 
     #[tokio::test]
     async fn blocking_work_returns_its_value_or_its_panic_and_needs_no_poll() {

@@ -2,13 +2,14 @@
 //! drive the runtime during a long step: see `takeover`.
 
 use super::NodeError;
+use crate::tasks;
 use chainring_runtime::allocator::ThreadCache;
 use futures_util::future::BoxFuture;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use std::{io, sync};
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::{Handle, Runtime};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -40,7 +41,7 @@ impl Host {
         let (jobs, mut queue): (Jobs, _) = mpsc::unbounded_channel();
         let (sender, started) = sync::mpsc::sync_channel(1);
         // The runtime is built on the new thread, because it cannot be dropped inside another one.
-        let run = move || match Builder::new_current_thread().enable_all().build() {
+        let run = move || match tasks::runtime() {
             Ok(runtime) => {
                 let _cache = ThreadCache::enable();
                 _ = sender.send(Ok(runtime.handle().clone())); // the caller waits for this

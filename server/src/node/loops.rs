@@ -7,9 +7,10 @@
 //! With extra threads, each operation crosses to the actors' thread and back. This pays off only
 //! when that thread is saturated and there are spare CPUs.
 
+use crate::tasks;
 use std::sync::mpsc;
 use std::{io, thread};
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 /// The extra threads. Dropping this stops them and closes their connections.
@@ -35,7 +36,7 @@ impl Loops {
 fn start(mut alive: watch::Receiver<()>) -> io::Result<Handle> {
     let (sender, receiver) = mpsc::sync_channel(1);
     // The runtime is built on the new thread, because it cannot be dropped inside another runtime.
-    let run = move || match Builder::new_current_thread().enable_all().build() {
+    let run = move || match tasks::runtime() {
         Ok(runtime) => {
             let _ = sender.send(Ok(runtime.handle().clone())); // the caller waits for this
             let _ = runtime.block_on(alive.changed()); // returns when the sender is dropped
