@@ -17,7 +17,8 @@ pub const CLIENTS: u64 = 3;
 const LISTED: &str = "listed:";
 const KEYS: usize = 200;
 
-/// What moves. None of these splits a command of another workload.
+/// What moves. None of these splits a command of another workload. The keys of a soak are most of
+/// its data, so only an eighth of them moves: a chain that got all would seem to leak memory.
 const SELECTIONS: [&str; 12] = [
     "--prefix {list}:",
     "--prefix {jobs}:",
@@ -28,7 +29,7 @@ const SELECTIONS: [&str; 12] = [
     "--prefix count:",
     "--prefix key:",
     "--prefix key: --slots 0-8191",
-    "--prefix soak:",
+    "--prefix soak: --slots 0-2047",
     "--prefix listed:",
     "--prefix listed: --slots 4000-12000",
 ];
