@@ -131,8 +131,9 @@ pub struct Cluster {
     pub nodes: Vec<NodeConfig>,
 }
 
-/// The highest ids ever assigned, including those of forgotten nodes. Ids are never reused, since a
-/// new store would then get the messages meant for the old one.
+/// The highest ids that were assigned when a node was last forgotten, possibly without the nodes of
+/// a younger chain. Ids are never reused, since a new store would then get the messages meant for
+/// the old one.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct GivenOut {

@@ -129,6 +129,13 @@ mod tests {
         Cluster::add_chain(text, addresses.into(), 3, (Path::new("/nowhere"), 5)).unwrap()
     }
 
+    fn joined(text: &str, chain: u32, port: u16) -> String {
+        let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        let cluster = Cluster::parse(text).unwrap();
+        let node = cluster.newcomer(Some(chain), at(port), at(port + 1000), Path::new("/none"), 99);
+        Cluster::append(text, &node.unwrap()).unwrap().1
+    }
+
     #[test]
     fn a_chain_is_added_and_removed_without_a_change_of_the_other_nodes() {
         let text = grown(ONE, [7002, 7003, 7004]);
@@ -184,15 +191,44 @@ mod tests {
     }
 
     #[test]
+    fn a_chain_keeps_its_first_view_when_an_older_node_is_forgotten() {
+        // Chain 1 has nodes 1, 2 and 9. Chain 2 has 3, 4 and 5, and chain 3 has 6, 7 and 8.
+        let text = grown(&grown(&joined(ONE, 1, 7002), [7003, 7004, 7005]), [7006, 7007, 7008]);
+        let text = joined(&text, 1, 7009);
+        let epochs = |text: &str, forgotten: &[u32]| {
+            let forget = |text: String, id: &u32| Cluster::forget(&text, *id).unwrap();
+            let cluster = Cluster::parse(&forgotten.iter().fold(text.into(), forget)).unwrap();
+            [1, 2, 3].map(|chain| cluster.starting_view(chain).epoch)
+        };
+        for (forgotten, expected) in [
+            (&[1][..], [0, 1, 1]),
+            (&[2, 1], [0, 1, 1]),
+            (&[3], [0, 0, 1]),
+            (&[5, 4], [0, 0, 1]),
+            (&[6], [0, 0, 0]),
+            (&[8], [0, 0, 0]),
+        ] {
+            assert_eq!(epochs(&text, forgotten), expected, "{forgotten:?}");
+        }
+        // Other commands may forget nodes 4 and 5 at the same time, and leave only node 10.
+        assert_eq!(epochs(&joined(&text, 2, 7010), &[3]), [0, 0, 0]);
+    }
+
+    #[test]
+    fn a_file_with_other_nodes_than_the_list_is_not_advised_to_delete_a_chain() {
+        let first = grown(ONE, [7002, 7003, 7004]);
+        let second = grown(&Cluster::remove_chain(&first, 2).unwrap(), [7005, 7006, 7007]);
+        let mut members = Members::of_file(&grown(&second, [7008, 7009, 7010])).unwrap();
+        Cluster::parse(&first).unwrap().nodes_of(2).for_each(|node| members.forget(node));
+        let stray = (7012..7015).fold(first, |text, port| joined(&text, 1, port));
+        let refusal = members.apply(&stray).unwrap_err();
+        assert!(refusal.contains("the cluster has another node 5"), "{refusal}");
+    }
+
+    #[test]
     fn a_node_with_the_number_of_another_makes_no_list_forget_a_chain() {
         let three = grown(&grown(ONE, [7002, 7003, 7004]), [7005, 7006, 7007]);
-        let mut stray = ONE.to_string();
-        for port in [7012, 7013, 7014] {
-            let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
-            let cluster = Cluster::parse(&stray).unwrap();
-            let node = cluster.newcomer(None, at(port), at(port + 1000), Path::new("/none"), 99);
-            stray = Cluster::append(&stray, &node.unwrap()).unwrap().1;
-        }
+        let stray = (7012..7015).fold(ONE.to_string(), |text, port| joined(&text, 1, port));
         let mut merged = Members::of_file(&stray).unwrap();
         merged.merge(&Members::of_file(&three).unwrap());
         let nodes = Cluster::parse(&three).unwrap().nodes;

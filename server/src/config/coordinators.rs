@@ -67,6 +67,20 @@ impl Cluster {
         chain::View::new(0, Vec::new()).decided_by(self.coordinator_actors(chain))
     }
 
+    /// Returns the highest node id to record when a node is forgotten. It stays below the nodes of a
+    /// younger chain, so that this chain keeps its [first view](Self::starting_view): its nodes may
+    /// not have their stores yet.
+    pub(super) fn highest_to_record(&self, forgotten: &NodeConfig) -> u32 {
+        // The node's own chain must not look complete afterwards. Chain 1 never does.
+        let own = self.nodes_of(forgotten.chain).filter(|node| node.chain > 1).map(|node| node.id);
+        let covered = own.fold(forgotten.id.max(self.given_out.node), u32::max);
+        let is_younger = |node: &&NodeConfig| {
+            node.chain > self.first_chains() && !node.joins && node.id > covered
+        };
+        let younger = self.nodes.iter().filter(is_younger).map(|node| node.id).min();
+        younger.map_or(self.highest().node, |first| first - 1)
+    }
+
     /// Returns the view that a ring's new stores begin with. Its placeholder has one member that
     /// never answers, since an empty ring would need no answers for a quorum.
     pub(crate) fn starting_ring(&self) -> ring::View {

@@ -267,10 +267,9 @@ impl ClusterFile {
         let would_drop = cluster.protocol == Protocol::Chain
             && self.tuning().copies(&rest, forgotten.chain) != copies;
         let all = || cluster.chains().map(|chain| self.copies(chain));
-        let GivenOut { node, actor } = cluster.highest();
         self.edit(|document| {
             document.remove_nodes(&[id])?;
-            document.set_highest_ids(node, actor);
+            document.set_highest_ids(cluster.highest_to_record(forgotten), cluster.highest().actor);
             if would_drop && all().all(|other| other == copies) {
                 document.insert("min-copies", toml_edit::value(copies as i64));
             } else if would_drop {

@@ -375,7 +375,7 @@ fn highest_ids(cluster: &Cluster) -> Table {
     let keys = vec![
         key("node", "integer", cluster.given_out.node)
             .rules(Must, Live)
-            .means("The highest node id ever assigned."),
+            .means("No forgotten node had a higher id."),
         key("actor", "integer", cluster.given_out.actor)
             .rules(Must, Live)
             .means("The highest actor id ever assigned."),
