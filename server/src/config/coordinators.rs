@@ -67,9 +67,9 @@ impl Cluster {
         chain::View::new(0, Vec::new()).decided_by(self.coordinator_actors(chain))
     }
 
-    /// Returns the highest node id to record when a node is forgotten. It stays below the nodes of a
-    /// younger chain, so that this chain keeps its [first view](Self::starting_view): its nodes may
-    /// not have their stores yet.
+    /// Returns the highest node id to record when a node is forgotten. It stays below the nodes of
+    /// a younger chain, so that this chain keeps its [first view](Self::starting_view): its nodes
+    /// may not have their stores yet.
     pub(super) fn highest_to_record(&self, forgotten: &NodeConfig) -> u32 {
         // The node's own chain must not look complete afterwards. Chain 1 never does.
         let own = self.nodes_of(forgotten.chain).filter(|node| node.chain > 1).map(|node| node.id);
