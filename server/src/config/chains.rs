@@ -215,14 +215,18 @@ mod tests {
     }
 
     #[test]
-    fn a_file_with_other_nodes_than_the_list_is_not_advised_to_delete_a_chain() {
+    fn a_file_with_other_nodes_than_the_list_is_advised_to_keep_a_chain_that_serves() {
         let first = grown(ONE, [7002, 7003, 7004]);
         let second = grown(&Cluster::remove_chain(&first, 2).unwrap(), [7005, 7006, 7007]);
         let mut members = Members::of_file(&grown(&second, [7008, 7009, 7010])).unwrap();
         Cluster::parse(&first).unwrap().nodes_of(2).for_each(|node| members.forget(node));
         let stray = (7012..7015).fold(first, |text, port| joined(&text, 1, port));
-        let refusal = members.apply(&stray).unwrap_err();
-        assert!(refusal.contains("the cluster has another node 5"), "{refusal}");
+        let mut merged = Members::of_file(&stray).unwrap();
+        merged.merge(&members);
+        for list in [members, merged] {
+            let refusal = list.apply(&stray).unwrap_err();
+            assert!(refusal.contains("If chain 3 has ever served, use the file of"), "{refusal}");
+        }
     }
 
     #[test]

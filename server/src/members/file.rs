@@ -49,17 +49,14 @@ impl ClusterFile {
         let (together, singly): (Vec<_>, Vec<_>) = forgotten.partition(is_in_removed_chain);
         let is_gap = |chain: &u32| !all.has_chain(*chain) && all.has_chain(chain + 1);
         if let Some(removed) = together.iter().map(|node| node.chain).find(is_gap) {
-            // The merge may have left out a chain that fills the gap.
-            if let Some(id) = own.conflict(members) {
-                return Err(format!(
-                    "the cluster has another node {id} than this file: use a running node's file"
-                ));
-            }
+            // A merge leaves out a chain that fills the gap, if the file uses one of its node ids.
+            let added = removed + 1;
             return Err(format!(
-                "chain {} was added to a file that had missed the removal of chain {removed}. Stop \
-                 its nodes, and delete them from the file. If a node still reports this after a \
-                 restart, stop it and delete its {FILE}. Then add the chain again",
-                removed + 1
+                "this file has a node that the cluster never had, or chain {added} was added to a \
+                 file that had missed the removal of chain {removed}. If chain {added} has ever \
+                 served, use the file of one of its nodes. Otherwise stop its nodes, and delete \
+                 them from the file. If a node still reports this after a restart, stop it and \
+                 delete its {FILE}. Then add the chain again"
             ));
         }
         if !together.is_empty() {
