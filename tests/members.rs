@@ -69,7 +69,13 @@ fn a_node_joins_with_the_key_and_one_address(protocol: Protocol) {
     eventually("node 2 has heard of all stores", || kept("node-2").is_ok_and(has_all));
     cluster.kill(2); // it misses the join
     let line = format!("join --from {}", first.nodes[1].udp);
-    assert!(run(elsewhere.path(), &line).status.success());
+    // On a busy machine the two remaining voters may be late, and the command asks to be repeated.
+    eventually("it joins", || {
+        let out = run(elsewhere.path(), &line);
+        let is_open = String::from_utf8_lossy(&out.stderr).contains("run the command again");
+        assert!(out.status.success() || is_open);
+        out.status.success()
+    });
     let fetched = read(&elsewhere.path().join("cluster.toml"));
     assert_eq!(fetched.nodes[..3], first.nodes, "with the identities of all three stores");
     let fourth = start(&cluster, elsewhere.path(), 4);

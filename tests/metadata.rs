@@ -35,6 +35,13 @@ fn last_restore(cluster: &Cluster, node: usize) -> u64 {
     answer::<(u64, bool, u64)>(ask).0
 }
 
+/// Begins a restore in place of the last one, and returns the version in which it began.
+fn begin_restore(cluster: &Cluster, node: usize, id: u64) -> u64 {
+    let mut begin = redis::cmd("CHAINRING");
+    begin.arg("BEGINRESTORE").arg(id).arg(last_restore(cluster, node));
+    answer(|| begin.query(&mut cluster.connect(node)))
+}
+
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn cluster_mode_follows_most_files_without_a_restart_and_outlasts_one() {
@@ -108,20 +115,20 @@ fn a_new_restore_closes_the_connections_of_the_last_at_every_node() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let cluster = Cluster::of(protocol, 3);
         let first = last_restore(&cluster, 0);
-        let begun = ask(&cluster, 0, &format!("CHAINRING BEGINRESTORE 7 {first}"));
-        eventually("it spreads", || last_restore(&cluster, 1).to_string() == begun);
+        let begun = begin_restore(&cluster, 0, 7);
+        eventually("it spreads", || last_restore(&cluster, 1) == begun);
         let mut writer = cluster.connect(1);
         redis::cmd("CHAINRING").arg("USERESTORE").arg(7).exec(&mut writer).unwrap();
-        assert!(cluster.words().contains("node 2: a restore is writing"), "{}", cluster.words());
+        eventually("status warns", || cluster.words().contains("node 2: a restore is writing"));
 
         let refusal = "-BUSY another restore has begun since this one started";
         Client::of(&cluster, 1).is(&format!("CHAINRING BEGINRESTORE 8 {first}"), refusal);
         redis::cmd("PING").exec(&mut writer).unwrap();
-        let later = ask(&cluster, 0, &format!("CHAINRING BEGINRESTORE 9 {begun}"));
-        eventually("it spreads", || last_restore(&cluster, 1).to_string() == later);
+        let later = begin_restore(&cluster, 0, 9);
+        eventually("it spreads", || last_restore(&cluster, 1) == later);
         assert!(writer.set::<_, _, ()>("k", 1).is_err());
         Client::of(&cluster, 1).is("CHAINRING USERESTORE 7", refusal);
-        assert_eq!(ask(&cluster, 0, "EXISTS k"), "0");
+        assert!(!answer::<bool>(|| cluster.connect(0).exists("k")));
     }
 }
 
@@ -224,8 +231,7 @@ fn refusal_of(mut restore: Command) -> String {
 fn an_unfinished_restore_is_not_replaced_while_a_node_may_be_paused() {
     let old = backup_of_lists();
     let mut new = Cluster::start(3);
-    let begin = format!("CHAINRING BEGINRESTORE 7 {}", last_restore(&new, 0));
-    assert!(ask(&new, 0, &begin).parse::<u64>().is_ok());
+    begin_restore(&new, 0, 7);
     new.process(2).signal(Signal::STOP);
     let paused = refusal_of(restore(&old, &new.file()));
     new.kill(2);
@@ -244,8 +250,8 @@ fn an_unfinished_restore_is_not_replaced_without_the_voters() {
     old.operate(&format!("backup {}", old.dir.path().join("backup").display())).unwrap();
     let options = &["--coordinators", "1"];
     let mut new = Cluster::set_up(Setup { protocol: Protocol::Ring, options, ..Setup::default() });
-    let begun = ask(&new, 0, &format!("CHAINRING BEGINRESTORE 7 {}", last_restore(&new, 0)));
-    eventually("it spreads", || last_restore(&new, 1).to_string() == begun);
+    let begun = begin_restore(&new, 0, 7);
+    eventually("it spreads", || last_restore(&new, 1) == begun);
     new.kill(0);
     let refusal = refusal_of(restore(&old, &new.file()));
     assert!(refusal.contains("majority"), "{refusal}");
@@ -319,6 +325,5 @@ fn the_survivor_of_a_recovery_founds_the_metadata_again() {
         eventually("it is forgotten", || cluster.operate(&format!("forget {id}")).is_ok());
     }
     eventually("it is founded", || last_restore(&cluster, 2) > first);
-    let begin = format!("CHAINRING BEGINRESTORE 7 {}", last_restore(&cluster, 2));
-    assert!(ask(&cluster, 2, &begin).parse::<u64>().is_ok());
+    begin_restore(&cluster, 2, 7);
 }
