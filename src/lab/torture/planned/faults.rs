@@ -36,7 +36,12 @@ pub fn inject(
             let arrow = if *is_one_way { ">" } else { "" };
             let links = Vec::from_iter(to.iter().map(|to| format!("{from} {arrow} {to}")));
             let target = Target::Links(*from, to.clone());
-            record(site, kind, target, || simulate(site, words, &links, wait))
+            let began = site.now();
+            record(site, kind, target, || simulate(site, words, &links, wait))?;
+            if words.is_too_narrow_for_quic() {
+                site.record().narrow.push(Span { began, ended: site.now() });
+            }
+            Ok(())
         }
         Fault::Host(host, words) => {
             site.with(*host, |it| it.had_disk_fault |= ["eio", "free-space"].contains(&kind));

@@ -154,6 +154,14 @@ pub struct Control {
     pub end: [String; 2],
 }
 
+impl Control {
+    /// Returns whether it gives a link an MTU that QUIC's packets exceed.
+    pub fn is_too_narrow_for_quic(&self) -> bool {
+        let [name, mtu] = &self.begin;
+        name == "mtu" && mtu.parse().is_ok_and(|mtu: i64| mtu < QUIC_PACKET + HEADERS)
+    }
+}
+
 /// What an operator does to a machine.
 #[derive(Debug)]
 pub enum Maintenance {
@@ -184,9 +192,7 @@ impl Plan {
             setting.key == "mtu" && setting.value.as_integer().is_some_and(|mtu| mtu < QUIC_PACKET)
         };
         let narrows = |step: &Step| match &step.action {
-            Action::Fault(Fault::Links { control: Control { begin: [name, mtu], .. }, .. }, _) => {
-                name == "mtu" && mtu.parse().is_ok_and(|mtu: i64| mtu < QUIC_PACKET + HEADERS)
-            }
+            Action::Fault(Fault::Links { control, .. }, _) => control.is_too_narrow_for_quic(),
             Action::Maintenance(Maintenance::Edit(_, setting)) => sets(setting),
             _ => false,
         };

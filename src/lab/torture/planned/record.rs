@@ -177,6 +177,8 @@ pub struct Record {
     pub ended: Duration,
     pub nodes: BTreeMap<u32, Node>,
     pub faults: Vec<Fault>,
+    /// The times at which a link was too narrow for QUIC.
+    pub narrow: Vec<Span>,
     pub commands: Vec<Command>,
     /// What the plan expects, and when.
     pub expectations: Vec<(Expectation, Span)>,

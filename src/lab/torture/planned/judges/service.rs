@@ -12,6 +12,9 @@ const STRIDE: Duration = Duration::from_millis(500);
 /// How much longer it may take after a cut that no coordinator can notice by itself.
 const CUT_MARGIN: Duration = Duration::from_secs(2);
 
+/// The same after a link has become too narrow for QUIC, whose connection has to time out first.
+const NARROW_MARGIN: Duration = Duration::from_secs(5);
+
 /// How long before and after `HEALTHY` nothing may have changed, for that verdict to be judged.
 pub const STEADY: Duration = Duration::from_secs(3);
 
@@ -118,6 +121,12 @@ fn has_unnoticed_cut(record: &Record, span: Span) -> bool {
     })
 }
 
+/// Returns whether a link has only just become too narrow for QUIC. Its short packets still pass,
+/// so that nobody is suspected. By `docs/limits.md`, that stops writes for up to two spans.
+fn has_newly_narrow_link(record: &Record, span: Span) -> bool {
+    record.narrow.iter().any(|it| it.overlaps(span) && span.began < it.began + NARROW_MARGIN)
+}
+
 fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> bool {
     let has_fault = |one: Host, other: Host| {
         let strikes = |target: &Target| match target {
@@ -126,7 +135,8 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
         };
         record.faults.iter().any(|fault| fault.span.overlaps(span) && strikes(&fault.target))
     };
-    if awaits_missing_chain(record, span) || !record.is_ring && has_unnoticed_cut(record, span) {
+    let stops_chain = has_unnoticed_cut(record, span) || has_newly_narrow_link(record, span);
+    if awaits_missing_chain(record, span) || !record.is_ring && stops_chain {
         return false;
     }
     let listed = record.nodes.values().filter(|node| node.listed.overlaps(span));
