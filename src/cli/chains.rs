@@ -115,6 +115,9 @@ fn add(args: &AddArgs) -> Result<(), String> {
         return Ok(());
     }
     addresses.iter().try_for_each(|new| check_ports(&change.file, new))?;
+    if count == 1 && change.file.min_copies.is_none() {
+        check_single_node(&change)?;
+    }
     let grown = add_chain(file, &change.file, addresses, coordinators, is_local)?;
     let chain = grown.chains().count() as u32;
     if is_local {
@@ -132,6 +135,21 @@ fn add(args: &AddArgs) -> Result<(), String> {
     plan::copies(grown.cluster()).iter().for_each(|note| say!("note: {note}"));
     say_next_steps(file, &grown, chain, is_local);
     grown.nodes_of(chain).for_each(|node| directories::finish_adding(node, base));
+    Ok(())
+}
+
+/// Refuses a chain of one node if a running node needs more copies. `forget` and `replace` can
+/// write `min-copies = 2`, which an older file does not learn once it has a chain of two nodes.
+fn check_single_node(change: &Change<'_>) -> Result<(), String> {
+    for (id, node) in &change.known.answering {
+        let file = node.file().ok().and_then(|text| ClusterFile::parse(text).ok());
+        if let Some(copies @ 2..) = file.and_then(|file| file.min_copies) {
+            return Err(format!(
+                "the cluster file of node {id} has min-copies = {copies}, so a shorter chain would \
+                 take no writes: give it at least {copies} nodes"
+            ));
+        }
+    }
     Ok(())
 }
 
