@@ -12,7 +12,7 @@ const STRIDE: Duration = Duration::from_millis(500);
 /// How much longer it may take after a cut that no coordinator can notice by itself.
 const CUT_MARGIN: Duration = Duration::from_secs(2);
 
-/// The same after a link has become too narrow for QUIC, whose connection has to time out first.
+/// How much longer it may take after a link has become too narrow for QUIC.
 const NARROW_MARGIN: Duration = Duration::from_secs(5);
 
 /// How long before and after `HEALTHY` nothing may have changed, for that verdict to be judged.
@@ -122,7 +122,7 @@ fn has_unnoticed_cut(record: &Record, span: Span) -> bool {
 }
 
 /// Returns whether a link has only just become too narrow for QUIC. Its short packets still pass,
-/// so that nobody is suspected. By `docs/limits.md`, that stops writes for up to two spans.
+/// so that nobody notices until the connection times out. `docs/limits.md` allows that pause.
 fn has_newly_narrow_link(record: &Record, span: Span) -> bool {
     record.narrow.iter().any(|it| it.overlaps(span) && span.began < it.began + NARROW_MARGIN)
 }
@@ -196,6 +196,7 @@ fn steady_verdicts(record: &Record, until: Duration) -> Vec<Span> {
         record.opened.is_some_and(|opened| opened <= span.began)
             && span.ended <= until
             && changes.range(span.began..=span.ended).next().is_none()
+            && !has_newly_narrow_link(record, *span)
             && !record.faults.iter().any(|it| it.span.overlaps(*span) && SLOW.contains(&&*it.kind))
     };
     record.healthy.iter().map(around).filter(is_steady).collect()
