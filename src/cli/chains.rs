@@ -115,9 +115,7 @@ fn add(args: &AddArgs) -> Result<(), String> {
         return Ok(());
     }
     addresses.iter().try_for_each(|new| check_ports(&change.file, new))?;
-    if count == 1 && change.file.min_copies.is_none() {
-        check_single_node(&change)?;
-    }
+    check_default_copies(file, &change, count)?;
     let grown = add_chain(file, &change.file, addresses, coordinators, is_local)?;
     let chain = grown.chains().count() as u32;
     if is_local {
@@ -138,15 +136,23 @@ fn add(args: &AddArgs) -> Result<(), String> {
     Ok(())
 }
 
-/// Refuses a chain of one node if a running node needs more copies. `forget` and `replace` can
-/// write `min-copies = 2`, which an older file does not learn once it has a chain of two nodes.
-fn check_single_node(change: &Change<'_>) -> Result<(), String> {
+/// Refuses a chain that would get `min-copies = 1` by default, if a running node expects more.
+///
+/// `forget` and `replace` can write `min-copies = 2`. A file does not get that line if it learns of
+/// such a removal and of a chain of two nodes at once.
+fn check_default_copies(path: &Path, change: &Change<'_>, nodes: usize) -> Result<(), String> {
+    if nodes >= 3 || change.file.min_copies.is_some() {
+        return Ok(());
+    }
     for (id, node) in &change.known.answering {
+        // A node need not hand out its file. `status` then reports a difference.
         let file = node.file().ok().and_then(|text| ClusterFile::parse(text).ok());
         if let Some(copies @ 2..) = file.and_then(|file| file.min_copies) {
             return Err(format!(
-                "the cluster file of node {id} has min-copies = {copies}, so a shorter chain would \
-                 take no writes: give it at least {copies} nodes"
+                "no chain was added, because node {id} uses a setting that {} lacks: put \
+                 `min-copies = {copies}` at the top of that file, and give the chain at least \
+                 {copies} nodes",
+                quoted(path)
             ));
         }
     }
