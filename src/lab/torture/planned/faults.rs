@@ -3,7 +3,7 @@
 use super::files;
 use super::hosts::{Host, control};
 use super::plan::{Control, Fault, Maintenance};
-use super::record::{self, Span, Target};
+use super::record::{self, MTU_BELOW_QUIC, Span, Target};
 use super::site::Site;
 use crate::cli::common::file::CLUSTER_FILE;
 use std::fs::{self, File};
@@ -36,12 +36,8 @@ pub fn inject(
             let arrow = if *is_one_way { ">" } else { "" };
             let links = Vec::from_iter(to.iter().map(|to| format!("{from} {arrow} {to}")));
             let target = Target::Links(*from, to.clone());
-            let began = site.now();
-            record(site, kind, target, || simulate(site, words, &links, wait))?;
-            if words.is_too_narrow_for_quic() {
-                site.record().narrow.push(Span { began, ended: site.now() });
-            }
-            Ok(())
+            let kind = if words.is_too_narrow_for_quic() { MTU_BELOW_QUIC } else { kind };
+            record(site, kind, target, || simulate(site, words, &links, wait))
         }
         Fault::Host(host, words) => {
             site.with(*host, |it| it.had_disk_fault |= ["eio", "free-space"].contains(&kind));

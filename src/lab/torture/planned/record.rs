@@ -103,9 +103,12 @@ pub enum Target {
     Clock,
 }
 
+/// The kind of a fault that gives links an MTU which QUIC's packets exceed.
+pub const MTU_BELOW_QUIC: &str = "mtu-below-quic";
+
 #[derive(Clone, Debug)]
 pub struct Fault {
-    /// The first word of its line.
+    /// The first word of its line, or [`MTU_BELOW_QUIC`].
     pub kind: String,
     pub target: Target,
     pub span: Span,
@@ -177,8 +180,6 @@ pub struct Record {
     pub ended: Duration,
     pub nodes: BTreeMap<u32, Node>,
     pub faults: Vec<Fault>,
-    /// The times at which a link was too narrow for QUIC.
-    pub narrow: Vec<Span>,
     pub commands: Vec<Command>,
     /// What the plan expects, and when.
     pub expectations: Vec<(Expectation, Span)>,

@@ -1,7 +1,9 @@
 //! Judges when nodes have to serve.
 
 use crate::lab::torture::planned::hosts::Host;
-use crate::lab::torture::planned::record::{Command, Node, Record, Span, Target, View};
+use crate::lab::torture::planned::record::{
+    Command, MTU_BELOW_QUIC, Node, Record, Span, Target, View,
+};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -121,10 +123,17 @@ fn has_unnoticed_cut(record: &Record, span: Span) -> bool {
     })
 }
 
-/// Returns whether a link has only just become too narrow for QUIC. Its short packets still pass,
-/// so that nobody notices until the connection times out. `docs/limits.md` allows that pause.
-fn has_newly_narrow_link(record: &Record, span: Span) -> bool {
-    record.narrow.iter().any(|it| it.overlaps(span) && span.began < it.began + NARROW_MARGIN)
+/// Returns whether a host's writes may wait for a link that has only just become too narrow for
+/// QUIC. Its short packets still pass, so that nobody notices until the connection times out.
+/// `docs/limits.md` allows that pause. A chain's writes need every member, so all its hosts wait.
+fn awaits_narrow_link(record: &Record, host: Host, span: Span) -> bool {
+    let narrow = record.faults.iter().filter(|it| it.kind == MTU_BELOW_QUIC);
+    let mut recent =
+        narrow.filter(|it| it.span.overlaps(span) && span.began < it.span.began + NARROW_MARGIN);
+    recent.any(|fault| match &fault.target {
+        Target::Links(from, to) => !record.is_ring || *from == host || to.contains(&host),
+        _ => false,
+    })
 }
 
 fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> bool {
@@ -135,7 +144,8 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
         };
         record.faults.iter().any(|fault| fault.span.overlaps(span) && strikes(&fault.target))
     };
-    let stops_chain = has_unnoticed_cut(record, span) || has_newly_narrow_link(record, span);
+    let stops_chain =
+        has_unnoticed_cut(record, span) || awaits_narrow_link(record, record.nodes[&id].host, span);
     if awaits_missing_chain(record, span) || !record.is_ring && stops_chain {
         return false;
     }
@@ -172,7 +182,9 @@ pub fn is_healthy_only_if_serving(record: &Record) -> Vec<Option<String>> {
             .any(|it| names.iter().any(|name| it.number_after(name) == Some(id)))
     };
     let check = |span: Span| {
-        let mut nodes = record.nodes.iter().filter(|(_, node)| node.listed.covers(span));
+        let mut nodes = (record.nodes.iter())
+            .filter(|(_, node)| node.listed.covers(span))
+            .filter(|(_, node)| !awaits_narrow_link(record, node.host, span));
         let (id, _) =
             nodes.find(|(id, _)| !record.has_served(**id, span) && !is_taken_out(**id))?;
         let (faults, time) = (record.beside(span), span.began + STEADY);
@@ -196,7 +208,6 @@ fn steady_verdicts(record: &Record, until: Duration) -> Vec<Span> {
         record.opened.is_some_and(|opened| opened <= span.began)
             && span.ended <= until
             && changes.range(span.began..=span.ended).next().is_none()
-            && !has_newly_narrow_link(record, *span)
             && !record.faults.iter().any(|it| it.span.overlaps(*span) && SLOW.contains(&&*it.kind))
     };
     record.healthy.iter().map(around).filter(is_steady).collect()
@@ -205,6 +216,53 @@ fn steady_verdicts(record: &Record, until: Duration) -> Vec<Span> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::lab::torture::planned::record::Fault;
+
+    /// Returns a run of three nodes in which the link between the first two narrows at 10 s. One
+    /// node then serves nothing for `pause` seconds, and `status` says `HEALTHY` 3.5 s into that.
+    fn narrowed(is_ring: bool, paused: u32, pause: u64) -> Record {
+        let hosts = Vec::from_iter(Host::all().take(3));
+        let listed = Span::since(Duration::ZERO);
+        let node = |host| Node { host, chain: 1, actors: [0, 1], listed, processes: vec![listed] };
+        let served = |id| {
+            let seconds = (0..30).filter(|it| id != paused || !(11..10 + pause).contains(it));
+            (id, seconds.map(Duration::from_secs).collect())
+        };
+        let view = View {
+            members: [1, 2, 3].into(),
+            coordinators: vec![1, 2, 3],
+            needed: 2,
+            ..View::default()
+        };
+        let fault = Fault {
+            kind: MTU_BELOW_QUIC.into(),
+            target: Target::Links(hosts[0], vec![hosts[1]]),
+            span: Span::since(Duration::from_secs(10)),
+        };
+        let verdict = Duration::from_millis(13_500);
+        Record {
+            is_ring,
+            opened: Some(Duration::ZERO),
+            ended: Duration::from_secs(30),
+            nodes: (1..).zip(hosts.into_iter().map(node)).collect(),
+            faults: vec![fault],
+            views: [(1, vec![(Duration::ZERO, view)])].into(),
+            served: (1..=3).map(served).collect(),
+            healthy: vec![Span { began: verdict, ended: verdict }],
+            ..Record::default()
+        }
+    }
+
+    #[test]
+    fn a_narrow_link_excuses_a_chain_for_ten_seconds_and_a_ring_only_at_its_ends() {
+        let blames = |checks: Vec<Option<String>>| checks.iter().any(Option::is_some);
+        assert!(!blames(resumes(&narrowed(false, 3, 10))));
+        assert!(blames(resumes(&narrowed(false, 3, 11))));
+        assert!(blames(resumes(&narrowed(true, 3, 10))));
+        assert!(!blames(is_healthy_only_if_serving(&narrowed(false, 3, 10))));
+        assert!(!blames(is_healthy_only_if_serving(&narrowed(true, 2, 10))));
+        assert!(blames(is_healthy_only_if_serving(&narrowed(true, 3, 10))));
+    }
 
     #[test]
     fn a_member_starves_if_it_writes_the_hot_key_too_rarely() {
