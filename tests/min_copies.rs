@@ -221,6 +221,26 @@ fn a_write_that_no_member_takes_changes_nothing() {
     eventually("writes go on", || connection.set::<_, _, ()>("key", 3).is_ok());
 }
 
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_file_without_the_setting_of_the_nodes_adds_no_chain_and_warns_a_new_node() {
+    let mut cluster = Cluster::start(3);
+    let old = cluster.file().with_file_name("old.toml");
+    std::fs::copy(cluster.file(), &old).unwrap();
+    restart_with(&mut cluster, "min-copies = 3\n", None);
+    let old = old.to_str().unwrap();
+    let before = std::fs::read_to_string(old).unwrap();
+
+    let added = run(&["chains", "add", "--config", old]);
+    let said = String::from_utf8_lossy(&added.stderr);
+    assert!(!added.status.success() && said.contains("put `min-copies = 3`"), "{said}");
+    assert_eq!(std::fs::read_to_string(old).unwrap(), before);
+
+    let joined = run(&["join", "--config", old]);
+    let said = String::from_utf8_lossy(&joined.stdout);
+    assert!(joined.status.success() && said.contains("put `min-copies = 3`"), "{said}");
+}
+
 /// With `min-copies = 1` a chain goes on with one member, and says so.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]

@@ -9,7 +9,7 @@ use crate::cli::common::chains;
 use crate::cli::common::file::{base_of, quoted};
 use crate::cli::common::identity::Connecting;
 use crate::cli::common::machines::{Machines, on_this_machine};
-use crate::cli::common::members::{Change, spread};
+use crate::cli::common::members::{Change, Known, spread};
 use crate::cli::common::newcomer::add_chain;
 use crate::cli::common::zones;
 use crate::cli::common::{Where, directories, plan};
@@ -115,7 +115,8 @@ fn add(args: &AddArgs) -> Result<(), String> {
         return Ok(());
     }
     addresses.iter().try_for_each(|new| check_ports(&change.file, new))?;
-    check_default_copies(file, &change, count)?;
+    let draft = change.file.with_chain(addresses.clone(), coordinators, (base, 0))?;
+    check_default_copies(file, &change.known, &draft)?;
     let grown = add_chain(file, &change.file, addresses, coordinators, is_local)?;
     let chain = grown.chains().count() as u32;
     if is_local {
@@ -136,27 +137,17 @@ fn add(args: &AddArgs) -> Result<(), String> {
     Ok(())
 }
 
-/// Refuses a chain that would get `min-copies = 1` by default, if a running node expects more.
-///
-/// `forget` and `replace` can write `min-copies = 2`. A file does not get that line if it learns of
-/// such a removal and of a chain of two nodes at once.
-fn check_default_copies(path: &Path, change: &Change<'_>, nodes: usize) -> Result<(), String> {
-    if nodes >= 3 || change.file.min_copies.is_some() {
+/// Refuses the last chain of `draft` if a running node would expect more copies of it.
+fn check_default_copies(path: &Path, known: &Known, draft: &ClusterFile) -> Result<(), String> {
+    let Some((id, copies)) = known.higher_min_copies(draft, draft.chains().count() as u32) else {
         return Ok(());
-    }
-    for (id, node) in &change.known.answering {
-        // A node need not hand out its file. `status` then reports a difference.
-        let file = node.file().ok().and_then(|text| ClusterFile::parse(text).ok());
-        if let Some(copies @ 2..) = file.and_then(|file| file.min_copies) {
-            return Err(format!(
-                "no chain was added, because node {id} uses a setting that {} lacks: put \
-                 `min-copies = {copies}` at the top of that file, and give the chain at least \
-                 {copies} nodes",
-                quoted(path)
-            ));
-        }
-    }
-    Ok(())
+    };
+    Err(format!(
+        "no chain was added, because node {id} uses a setting that {} lacks: put \
+         `min-copies = {copies}` at the top of that file, and give the chain at least {copies} \
+         nodes. If you have removed that line on purpose, restart the nodes first",
+        quoted(path)
+    ))
 }
 
 /// Finds the chain that an interrupted run of the same command has added. None of its nodes runs,

@@ -6,7 +6,7 @@
 
 use super::file::{self, base_of};
 use chainring::address::Address;
-use chainring::config::{self, KEY_FILE, KeysError, NodeConfig};
+use chainring::config::{self, KEY_FILE, KeysError, NodeConfig, Protocol};
 use chainring::internal::{ClusterFile, NOT_AGREED, Unconfirmed, tell_members};
 use chainring::members::{Members, Remote};
 use chainring::status::NodeHealth;
@@ -86,6 +86,26 @@ impl Known {
     /// Returns whether a node answered.
     pub fn answers(&self, id: u32) -> bool {
         self.answering.iter().any(|(other, _)| *other == id)
+    }
+
+    /// Finds a running node whose file sets `min-copies` above a chain's default in a file without
+    /// that setting. Returns the node's number and its value.
+    ///
+    /// `forget` and `replace` can write that setting. A file does not get it if it learns of such a
+    /// removal and of a later chain at once.
+    pub fn higher_min_copies(&self, file: &ClusterFile, chain: u32) -> Option<(u32, u32)> {
+        if file.min_copies.is_some() || file.protocol != Protocol::Chain {
+            return None;
+        }
+        // A node need not hand out its file. `status` then reports a difference.
+        let setting = |node: &Remote| ClusterFile::parse(node.file().ok()?).ok()?.min_copies;
+        std::thread::scope(|scope| {
+            let asked = (self.answering.iter())
+                .map(|(id, node)| scope.spawn(move || Some((*id, setting(node)?))));
+            let settings = Vec::from_iter(asked).into_iter().filter_map(|it| it.join().ok()?);
+            let higher = settings.filter(|(_, copies)| *copies as usize > file.copies(chain));
+            higher.max_by_key(|(_, copies)| *copies)
+        })
     }
 
     /// Asks one node to take these members, and passes them on to the others. Returns how many
