@@ -182,9 +182,7 @@ pub fn is_healthy_only_if_serving(record: &Record) -> Vec<Option<String>> {
             .any(|it| names.iter().any(|name| it.number_after(name) == Some(id)))
     };
     let check = |span: Span| {
-        let mut nodes = (record.nodes.iter())
-            .filter(|(_, node)| node.listed.covers(span))
-            .filter(|(_, node)| !awaits_narrow_link(record, node.host, span));
+        let mut nodes = record.nodes.iter().filter(|(_, node)| has_to_serve(record, node, span));
         let (id, _) =
             nodes.find(|(id, _)| !record.has_served(**id, span) && !is_taken_out(**id))?;
         let (faults, time) = (record.beside(span), span.began + STEADY);
@@ -195,11 +193,16 @@ pub fn is_healthy_only_if_serving(record: &Record) -> Vec<Option<String>> {
     steady_verdicts(record, record.ended).into_iter().map(check).collect()
 }
 
+fn has_to_serve(record: &Record, node: &Node, span: Span) -> bool {
+    node.listed.covers(span) && !awaits_narrow_link(record, node.host, span)
+}
+
 pub fn has_steady_verdict(record: &Record, now: Duration) -> bool {
     !steady_verdicts(record, now).is_empty()
 }
 
-/// Lists the times around each `HEALTHY` in which nothing has changed, and nothing was slow.
+/// Lists the times around each `HEALTHY` in which nothing has changed, nothing was slow, and some
+/// node had to serve.
 fn steady_verdicts(record: &Record, until: Duration) -> Vec<Span> {
     let changes = record.changes();
     let around =
@@ -208,6 +211,7 @@ fn steady_verdicts(record: &Record, until: Duration) -> Vec<Span> {
         record.opened.is_some_and(|opened| opened <= span.began)
             && span.ended <= until
             && changes.range(span.began..=span.ended).next().is_none()
+            && record.nodes.values().any(|node| has_to_serve(record, node, *span))
             && !record.faults.iter().any(|it| it.span.overlaps(*span) && SLOW.contains(&&*it.kind))
     };
     record.healthy.iter().map(around).filter(is_steady).collect()
@@ -253,15 +257,34 @@ mod tests {
         }
     }
 
+    fn blames(checks: Vec<Option<String>>) -> bool {
+        checks.iter().any(Option::is_some)
+    }
+
     #[test]
-    fn a_narrow_link_excuses_a_chain_for_ten_seconds_and_a_ring_only_at_its_ends() {
-        let blames = |checks: Vec<Option<String>>| checks.iter().any(Option::is_some);
+    fn a_chain_has_ten_seconds_to_resume_after_a_link_has_become_too_narrow() {
         assert!(!blames(resumes(&narrowed(false, 3, 10))));
         assert!(blames(resumes(&narrowed(false, 3, 11))));
-        assert!(blames(resumes(&narrowed(true, 3, 10))));
-        assert!(!blames(is_healthy_only_if_serving(&narrowed(false, 3, 10))));
-        assert!(!blames(is_healthy_only_if_serving(&narrowed(true, 2, 10))));
+        assert!(blames(resumes(&narrowed(true, 2, 10))), "a ring does not need that link");
+
+        let mut wide = narrowed(false, 3, 10);
+        wide.faults[0].kind = "mtu".into();
+        assert!(blames(resumes(&wide)));
+        let mut later = narrowed(false, 3, 10);
+        later.faults[0].span.began = Duration::from_secs(25);
+        assert!(blames(resumes(&later)));
+    }
+
+    #[test]
+    fn a_verdict_is_judged_but_for_the_nodes_that_a_newly_narrow_link_holds_up() {
+        assert_eq!(is_healthy_only_if_serving(&narrowed(false, 3, 10)), []);
+        assert_eq!(is_healthy_only_if_serving(&narrowed(true, 2, 10)), [None]);
         assert!(blames(is_healthy_only_if_serving(&narrowed(true, 3, 10))));
+
+        let mut late = narrowed(false, 3, 15);
+        let verdict = Duration::from_millis(18_500);
+        late.healthy = vec![Span { began: verdict, ended: verdict }];
+        assert!(blames(is_healthy_only_if_serving(&late)));
     }
 
     #[test]
