@@ -1,6 +1,6 @@
 //! The ring's implementation of [`Operate`].
 
-use super::repair::{catch_up, removed, rewrites};
+use super::repair::{catch_up, detector, rewrites};
 use super::{requests, status};
 use crate::config::OnQuorumLoss;
 use crate::node::context::{Context, Harm, Operate};
@@ -149,7 +149,7 @@ impl Operate for RingProtocol {
 
     async fn run_background(node: Arc<Context<Self>>) {
         let rewrites = rewrites::run_background(Arc::clone(&node));
-        tokio::join!(tell_level(&node), rewrites, removed::report(&node), catch_up::run(&node));
+        tokio::join!(tell_level(&node), rewrites, detector::report(&node), catch_up::run(&node));
     }
 }
 
