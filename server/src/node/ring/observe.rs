@@ -52,8 +52,8 @@ pub(crate) struct Status {
     pub deadlines: Deadlines,
     /// The replicas that the coordinator or failure detector considers failed.
     pub gone: BTreeSet<Id>,
-    /// Number of members that the failure detector considers alive.
-    pub alive: usize,
+    /// The failure detectors that this one considers alive, including itself.
+    pub alive: BTreeSet<Id>,
     /// The replicas that have asked the coordinator to join.
     pub joining: BTreeSet<Id>,
     /// The replicas that have asked the coordinator to leave.
@@ -173,7 +173,7 @@ impl Observe for RingProtocol {
                 actor.update(|shown| *shown = status);
             }
             ActorState::Member(member) => {
-                let (alive, gone) = (member.alive().count(), member.gone());
+                let (alive, gone) = (member.alive().collect(), member.gone());
                 notes.suspicions.observe(actor, step, &gone);
                 actor.update(|status| (status.alive, status.gone) = (alive, gone));
             }

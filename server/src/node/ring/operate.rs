@@ -149,7 +149,8 @@ impl Operate for RingProtocol {
 
     async fn run_background(node: Arc<Context<Self>>) {
         let rewrites = rewrites::run_background(Arc::clone(&node));
-        tokio::join!(tell_level(&node), rewrites, detector::report(&node), catch_up::run(&node));
+        let members = detector::tell_members(&node);
+        tokio::join!(tell_level(&node), rewrites, members, catch_up::run(&node));
     }
 }
 

@@ -77,7 +77,10 @@ pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
     }
     for actor in node.registry.with_role(Role::Member) {
         let status = actor.status();
-        lines.extend([line("alive", status.alive.to_string()), line("gone", nodes(status.gone))]);
+        lines.extend([
+            line("alive", status.alive.len().to_string()),
+            line("gone", nodes(status.gone)),
+        ]);
     }
     lines
 }

@@ -1,35 +1,51 @@
-//! Tells the failure detector of ring members that an operator has replaced or forgotten.
+//! Tells the failure detector of the members of the ring that it does not know.
 //!
-//! A detector learns of the founding nodes from the list of nodes, and stores a row only when it
-//! changes. If all nodes restart between a removal and its detection, no detector knows the removed
-//! node any more. None would report it, and it would keep its token ranges for ever.
+//! No detector would report such a member, and it would keep its token ranges for ever. A detector
+//! learns of nodes from the list of nodes at its start, and later only by gossip. So it misses:
+//!
+//! - a node that joins and dies before its own detector has reached another one;
+//! - a replaced or forgotten node, if all nodes restart before they detect its failure, since a
+//!   row from the list is stored only when it changes.
 
+use crate::config::Cluster;
 use crate::node::context::Context;
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
 use chainring_model::membership::msg::{Gossip, Tell};
 use chainring_model::membership::{self, Entry, GossipKind, Rumour, Status};
 use chainring_model::ring::Message;
+use stateright::actor::Id;
 use std::time::Duration;
 use tokio::time::sleep;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Gives the local detector a `Dead` row for each removed member that it does not report yet.
-pub(crate) async fn report(node: &Context<RingProtocol>) {
+/// Gives the local detector a row for each member that it neither watches nor reports.
+pub(crate) async fn tell_members(node: &Context<RingProtocol>) {
     let Some(detector) = node.registry.with_role(Role::Member).next() else { return };
     loop {
         sleep(INTERVAL).await;
         let Some(view) = node.gateway_view(0) else { continue };
-        for replica in &view.members() - &detector.status().gone {
-            if node.with_roster(|cluster| cluster.has_forgotten_replica(replica)) {
-                // The id of the node's own detector is forgotten too, so the row has the replica's.
-                // It overrules no `Alive` row: a node is reported only when all its rows agree.
-                let entry = Entry { status: Status::Dead, ..Entry::expected(replica) };
-                let say = GossipKind::Tell(Tell { rows: vec![Rumour { member: replica, entry }] });
+        let known = detector.status();
+        for replica in &view.members() - &known.gone {
+            let row = node.with_roster(|cluster| row_of(cluster, replica));
+            if let Some(row) = row.filter(|row| !known.alive.contains(&row.member)) {
+                let say = GossipKind::Tell(Tell { rows: vec![row] });
                 let gossip = membership::Msg::Gossip(Gossip { say, news: Vec::new() });
                 node.clients.first().send(detector.config.id, Message::Members(gossip));
             }
         }
     }
+}
+
+/// Returns what the list of nodes says of a replica's node. That overrules no row from gossip.
+fn row_of(cluster: &Cluster, replica: Id) -> Option<Rumour> {
+    let entry = Entry::expected(replica);
+    if cluster.has_forgotten_replica(replica) {
+        // The id of the node's own detector is forgotten too, so the row has the replica's.
+        // A node is reported only when all its rows agree.
+        return Some(Rumour { member: replica, entry: Entry { status: Status::Dead, ..entry } });
+    }
+    let member = cluster.nodes.iter().find(|node| node.replica() == replica)?.member()?;
+    Some(Rumour { member, entry })
 }
