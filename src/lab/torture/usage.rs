@@ -10,9 +10,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
-/// Each resource, and by how much it may grow besides a tenth.
+/// Each resource, and by how much it may grow besides a tenth. A replica's file starts at 64 MiB,
+/// and doubles.
 const RESOURCES: [(&str, u64); 4] =
-    [("MiB of memory", 16), ("threads", 2), ("descriptors", 16), ("MiB on disk", 32)];
+    [("MiB of memory", 16), ("threads", 2), ("descriptors", 16), ("MiB on disk", 64)];
 
 /// The shortest soak in which growth is a failure. In a shorter one, logs and caches still fill.
 const JUDGED: Duration = Duration::from_secs(40 * 60);
