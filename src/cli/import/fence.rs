@@ -217,6 +217,12 @@ impl Fence {
         Ok(Fence(Arc::new(Mutex::new(State { entry, lost: BTreeSet::new() }))))
     }
 
+    /// Returns a fence of the same restore, for commands that do no harm if they take effect late.
+    /// This one does not wait for the nodes that the new one loses.
+    pub fn for_harmless_commands(&self) -> Self {
+        Fence(Arc::new(Mutex::new(State { entry: self.state().entry, lost: BTreeSet::new() })))
+    }
+
     /// Connects to any node, for only as long as this restore is the running one.
     pub fn connect(&self, cluster: &ClusterFile) -> Result<Fenced, String> {
         let began = Instant::now();

@@ -110,6 +110,26 @@ impl Marker {
         ask(connection, &["SET", &self.incomplete, "incomplete", "EX", INCOMPLETE]).map(|_| true)
     }
 
+    /// Deletes both keys after a complete restore. It goes on at another node if one fails, since
+    /// a second run is refused if a `DEL` without an answer has taken effect.
+    fn remove(&self) -> Result<(), String> {
+        let fence = self.fence.for_harmless_commands();
+        let delete = |key| ask(&mut fence.connect(&self.cluster)?, &["DEL", key]);
+        let began = Instant::now();
+        loop {
+            match delete(&self.incomplete).and_then(|_| delete(&self.running)) {
+                Ok(_) => return Ok(()),
+                Err(_) if began.elapsed() < pages::PATIENCE => thread::sleep(pages::PAUSE),
+                Err(why) => {
+                    return Err(format!(
+                        "all keys are written, but their mark may remain ({why}). If the next run \
+                         says that the cluster has keys, the restore is complete"
+                    ));
+                }
+            }
+        }
+    }
+
     fn ask(&self, words: &[&str]) -> Result<Option<Value>, String> {
         ask(&mut self.fence.connect(&self.cluster)?, words)
     }
@@ -138,11 +158,9 @@ impl Marked {
         _ = thread.join(); // its panic would show as a lost lease
         // A late renewal would bring the mark back.
         let written = written.and_then(|()| marker.fence.settle(&marker.cluster));
-        let has_lease = marker.renew();
-        let keys = written.is_ok().then_some(&marker.incomplete).into_iter();
-        let mut keys = keys.chain([&marker.running]);
-        let removed = match has_lease {
-            Ok(true) => keys.try_for_each(|key| marker.ask(&["DEL", key]).map(drop)),
+        let removed = match marker.renew() {
+            Ok(true) if written.is_ok() => marker.remove(),
+            Ok(true) => marker.ask(&["DEL", &marker.running]).map(drop),
             Ok(false) => Err(HELD_UP.to_string()),
             Err(why) => Err(why),
         };
