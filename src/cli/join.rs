@@ -78,13 +78,6 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
     };
     say!("node {} is in {}, to join {}", node.id, file.display(), cluster.name_of(node.chain));
     say!("{}", spread(told));
-    if let Some((id, copies)) = change.known.higher_min_copies(&cluster, node.chain) {
-        say!(
-            "warning: node {id} uses a setting that {} lacks: put `min-copies = {copies}` at the \
-             top of that file before you start the new node",
-            quoted(file)
-        );
-    }
     let has_zones = cluster.nodes.iter().any(|node| cluster.zone(node).is_some());
     let is_ring = cluster.protocol == Protocol::Ring;
     if is_ring && (args.zone.is_some() || has_zones) {

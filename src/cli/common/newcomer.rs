@@ -5,7 +5,7 @@
 //! a node that is down now may have been told of them.
 
 use super::directories;
-use super::file::{base_of, explain};
+use super::file::{base_of, explain, quoted};
 use super::members::Change;
 use chainring::address::Address;
 use chainring::config::{Addresses, NodeConfig, UNRESOLVED};
@@ -118,6 +118,13 @@ impl Newcomer {
         })?;
         directories::finish_adding(&node, base);
         let node = grown.cluster().node(node.id).map_err(wrong)?.clone();
+        if let Some((id, copies)) = change.known.higher_min_copies(&grown, node.chain) {
+            say!(
+                "warning: node {id} uses a setting that {} lacks: put `min-copies = {copies}` at \
+                 the top of that file before you start the new node",
+                quoted(file)
+            );
+        }
         Ok(Added { cluster: grown, node, told })
     }
 
