@@ -217,6 +217,11 @@ impl Fence {
         Ok(Fence(Arc::new(Mutex::new(State { entry, lost: BTreeSet::new() }))))
     }
 
+    /// Returns whether the nodes shut this restore out once another one has begun.
+    pub fn has_entry(&self) -> bool {
+        self.state().entry.is_some()
+    }
+
     /// Returns a fence of the same restore, for commands that do no harm if they take effect late.
     /// This one does not wait for the nodes that the new one loses.
     pub fn for_harmless_commands(&self) -> Self {

@@ -112,22 +112,19 @@ impl Marker {
 
     /// Deletes both keys after a complete restore. It goes on at another node if one fails, since
     /// a second run is refused if a `DEL` without an answer has taken effect.
-    fn remove(&self) -> Result<(), String> {
+    pub fn remove(&self) -> Result<(), String> {
         let fence = self.fence.for_harmless_commands();
         let delete = |key| ask(&mut fence.connect(&self.cluster)?, &["DEL", key]);
-        let began = Instant::now();
-        loop {
-            match delete(&self.incomplete).and_then(|_| delete(&self.running)) {
-                Ok(_) => return Ok(()),
-                Err(_) if began.elapsed() < pages::PATIENCE => thread::sleep(pages::PAUSE),
-                Err(why) => {
-                    return Err(format!(
-                        "all keys are written, but their mark may remain ({why}). If the next run \
-                         says that the cluster has keys, the restore is complete"
-                    ));
-                }
+        let mut first_failure = None;
+        while let Err(why) = delete(&self.incomplete).and_then(|_| delete(&self.running)) {
+            let may_have_successor = !fence.has_entry() && self.lease.check().is_err();
+            let failing = first_failure.get_or_insert_with(Instant::now).elapsed();
+            if may_have_successor || failing >= pages::PATIENCE {
+                return Err(why);
             }
+            thread::sleep(pages::PAUSE);
         }
+        Ok(())
     }
 
     fn ask(&self, words: &[&str]) -> Result<Option<Value>, String> {
@@ -151,20 +148,20 @@ impl Marked {
         self.0.lease.clone()
     }
 
-    /// Ends the lease, and removes the mark if all was written under it.
-    pub fn end(self, written: Result<(), String>) -> Result<(), String> {
+    /// Stops renewing the lease. If all was written under it, returns the marker, which is then to
+    /// be [removed](Marker::remove).
+    pub fn end(self, written: Result<(), String>) -> Result<Marker, String> {
         let Marked(marker, stop, thread) = self;
         drop(stop);
         _ = thread.join(); // its panic would show as a lost lease
         // A late renewal would bring the mark back.
         let written = written.and_then(|()| marker.fence.settle(&marker.cluster));
-        let removed = match marker.renew() {
-            Ok(true) if written.is_ok() => marker.remove(),
-            Ok(true) => marker.ask(&["DEL", &marker.running]).map(drop),
-            Ok(false) => Err(HELD_UP.to_string()),
-            Err(why) => Err(why),
-        };
-        written.and(removed)
+        let has_lease = marker.renew();
+        if written.is_err() && has_lease == Ok(true) {
+            _ = marker.ask(&["DEL", &marker.running]); // it also expires
+        }
+        written?;
+        has_lease?.then_some(marker).ok_or(HELD_UP.into())
     }
 }
 

@@ -207,13 +207,18 @@ impl Source {
         }
         let marked = marker.set(fence.clone())?;
         let written = self.write_all(cluster, fence, marked.lease());
-        let written = marked.end(written);
-        let rest = if stays {
-            ". Keep clients away, remove the cause, and run this command again"
-        } else {
-            ""
+        let advise = |why: String, more: &str| match stays {
+            true => format!(
+                "{why}. Keep clients away, remove the cause, and run this command again{more}"
+            ),
+            false => why,
         };
-        written.map_err(|why| format!("the restore is incomplete: {why}{rest}"))
+        let marker = (marked.end(written))
+            .map_err(|why| advise(format!("the restore is incomplete: {why}"), ""))?;
+        marker.remove().map_err(|why| {
+            let why = format!("all keys are written, but the restore's own keys may remain: {why}");
+            advise(why, ". If that finds that the cluster has keys, the restore is complete")
+        })
     }
 
     fn write_all(

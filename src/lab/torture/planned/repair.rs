@@ -92,8 +92,8 @@ fn finish_commands(site: &Site<'_>) -> Result<(), String> {
         heal(site, Judge::Settles, "before the restore")?;
         let host = site.running().last().copied().unwrap_or(Host::MAIN);
         let last = commands::run(site, host, &format!("restore {SAVED} --into cluster.toml"))?;
-        // A restore can be killed, or lose all nodes, when it has written everything. Then all keys
-        // must be there.
+        // A restore can be killed when it has written everything, or say that it could not clean
+        // up. Then all keys must be there.
         let may_be_whole = |it: &Command| it.code.is_none() || it.output.contains("all keys are");
         let may_have_ended = all.iter().any(|it| it.is("restore") && may_be_whole(it));
         if may_have_ended && last.is_some_and(|it| it.output.contains("the cluster has keys")) {
