@@ -19,9 +19,10 @@ const SELECTIONS: [&str; 12] = [
     "--all",
 ];
 
-/// Edits that each node may have by itself.
+/// Edits that each node may have by itself. They use the older names, as does a file that
+/// `join --from` has fetched: a file with both names of a setting is refused.
 const EDITS: [&str; 4] =
-    ["mtu = 1200", "threads = 2", "timeouts.deadline = 1500", "door.connections = 500"];
+    ["mtu = 1200", "loops = 2", "timeouts.deadline = 1500", "door.connections = 500"];
 
 pub static ALL: [Kind; 16] = [
     Kind { name: "join", events: &["join"], fits: |it| it.has_hosts_for(1), draw: join },
