@@ -3,7 +3,7 @@
 use super::files;
 use super::hosts::{Host, control};
 use super::plan::{Control, Fault, Maintenance};
-use super::record::{self, MTU_BELOW_QUIC, Span, Target};
+use super::record::{self, Command, MTU_BELOW_QUIC, Span, Target};
 use super::site::Site;
 use crate::cli::common::file::CLUSTER_FILE;
 use std::fs::{self, File};
@@ -180,6 +180,11 @@ fn copy_file(site: &Site<'_>, from: Host, to: Host) -> Result<(), String> {
     if site.with(to, |it| it.node.as_ref().is_some_and(|node| cluster.node(node.id).is_err())) {
         return Err("that file lacks the host's node".into());
     }
+    let adds_node = |it: &Command| it.is("join") || it.is("replace") || it.is("chains add");
+    let is_running = |it: &&Command| it.host == to && !it.span.has_ended();
+    if site.record().commands.iter().filter(is_running).any(adds_node) {
+        return Err("a command is adding a node to the host's file".into());
+    }
     files::copy(CLUSTER_FILE, from, to)
 }
 
@@ -193,12 +198,13 @@ fn go_back(site: &Site<'_>, host: Host, wait: impl FnOnce()) -> Result<(), Strin
             change()
         })
     };
-    let copied = while_down(&|| copy_tree(&dir, &copy));
+    let sync_names = || File::open(host.path(""))?.sync_all();
+    let copied = while_down(&|| copy_tree(&dir, &copy).and_then(|()| sync_names()));
     wait();
     let put_back = || {
         fs::remove_dir_all(&dir)?;
         fs::rename(&copy, &dir)?;
-        File::open(host.path(""))?.sync_all()
+        sync_names()
     };
     let can_go_back = directory(site, host).as_ref() == Some(&dir) && risk_disk(site, host);
     if let Err(why) = copied.and_then(|()| if can_go_back { while_down(&put_back) } else { Ok(()) })
