@@ -220,7 +220,13 @@ impl Chain {
         );
         if !(copies.is_enough() && deciding.is_enough()) {
             let is_asked = self.nodes.iter().any(|place| place.replica.is_some());
-            let remedy = absent.remedy(&gone) + deciding.last_resort(is_asked);
+            let mut remedy = absent.remedy(&gone);
+            // A forgotten node stays in the view for as long as the chain cannot do without it.
+            let existing = self.nodes.iter().filter(|it| it.node.is_some() || is_live(it));
+            if existing.count() < needed && deciding.is_enough() {
+                remedy += "; too few nodes are left for that: add one with `join`";
+            }
+            remedy += deciding.last_resort(is_asked);
             return down(&counts, copies, deciding, &remedy);
         }
         let without_lease: BTreeSet<u32> = members()

@@ -179,6 +179,9 @@ fn heal(site: &Site<'_>, judge: Judge, when: &str) -> Result<bool, String> {
             return Ok(false);
         }
         refill_ring(site, host)?;
+        if status.contains("add one with `join`") {
+            refill_chains(site, host)?;
+        }
         if status.contains("coordinators --count N") {
             fill_vacancies(site, host)?;
         }
@@ -231,15 +234,31 @@ fn replace_lost_nodes(site: &Site<'_>) -> Result<Option<String>, String> {
 /// Adds a node to a ring that has been left with fewer than a key has replicas.
 fn refill_ring(site: &Site<'_>, from: Host) -> Result<(), String> {
     let is_short = site.record().listed().count() < site.plan.hosts.len().min(REPLICAS);
-    let free = Host::all().find(|host| site.with(*host, |it| it.node.is_none()));
-    if let Some(host) = free.filter(|_| is_short && site.record().is_ring) {
-        let mut line = format!("join --from {}:7000 --udp {}:7000", from.ip(), host.ip());
-        if site.plan.arguments.iter().any(|it| it == "--zone") {
-            line += " --zone spare";
+    if is_short && site.record().is_ring { join(site, from, "") } else { Ok(()) }
+}
+
+/// Adds a node to each chain that has fewer than it needs, as `status` advises.
+fn refill_chains(site: &Site<'_>, from: Host) -> Result<(), String> {
+    let listed = Vec::from_iter(site.record().listed().map(|(_, node)| node.chain));
+    for chain in BTreeSet::from_iter(&listed) {
+        let needed = site.record().view(*chain).map_or(0, |view| view.needed);
+        if listed.iter().filter(|it| *it == chain).count() < needed {
+            join(site, from, &format!(" --chain {chain}"))?;
         }
-        commands::run(site, host, &line)?;
     }
     Ok(())
+}
+
+/// Adds a node on a host that has had none, if there is such a host.
+fn join(site: &Site<'_>, from: Host, options: &str) -> Result<(), String> {
+    let Some(host) = Host::all().find(|host| site.with(*host, |it| it.node.is_none())) else {
+        return Ok(());
+    };
+    let mut line = format!("join --from {}:7000 --udp {}:7000{options}", from.ip(), host.ip());
+    if site.plan.arguments.iter().any(|it| it == "--zone") {
+        line += " --zone spare";
+    }
+    commands::run(site, host, &line).map(drop)
 }
 
 /// Follows the manual where a recovered chain waits for one whose removal it has missed.
