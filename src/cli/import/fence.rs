@@ -222,7 +222,7 @@ impl Fence {
         self.state().entry.is_some()
     }
 
-    /// Returns a fence of the same restore, for commands that do no harm if they take effect late.
+    /// Returns a fence of the same restore, for commands that change no data of the backup.
     /// This one does not wait for the nodes that the new one loses.
     pub fn for_harmless_commands(&self) -> Self {
         Fence(Arc::new(Mutex::new(State { entry: self.state().entry, lost: BTreeSet::new() })))

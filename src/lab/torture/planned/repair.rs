@@ -10,6 +10,7 @@ use super::monitor::{self, LOOK};
 use super::plan::{self, Action, Maintenance};
 use super::record::{Command, Judge, Node, Record, Span};
 use super::site::Site;
+use crate::cli::common::pages;
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
 use std::time::Duration;
@@ -92,9 +93,12 @@ fn finish_commands(site: &Site<'_>) -> Result<(), String> {
         heal(site, Judge::Settles, "before the restore")?;
         let host = site.running().last().copied().unwrap_or(Host::MAIN);
         let last = commands::run(site, host, &format!("restore {SAVED} --into cluster.toml"))?;
-        // A restore can be killed when it has written everything, or say that it could not clean
-        // up. Then all keys must be there.
-        let may_be_whole = |it: &Command| it.code.is_none() || it.output.contains("all keys are");
+        // A restore can be killed when it has written everything, or try in vain to clean up. Then
+        // all keys must be there.
+        let may_be_whole = |it: &Command| {
+            let has_persisted = it.span.ended - it.span.began >= pages::PATIENCE;
+            it.code.is_none() || has_persisted && it.output.contains("all keys are written")
+        };
         let may_have_ended = all.iter().any(|it| it.is("restore") && may_be_whole(it));
         if may_have_ended && last.is_some_and(|it| it.output.contains("the cluster has keys")) {
             site.record().opened = Some(site.now());
