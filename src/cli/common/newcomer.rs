@@ -74,7 +74,20 @@ impl Added {
         })?;
         let told = change.known.relay(&change.known.members);
         directories::finish_adding(node, base_of(file));
-        Some(Added { cluster: cluster.clone(), node: node.clone(), told })
+        let added = Added { cluster: cluster.clone(), node: node.clone(), told };
+        added.warn_of_min_copies(file, change);
+        Some(added)
+    }
+
+    /// Warns if the new node would ask for fewer copies than a running one does.
+    fn warn_of_min_copies(&self, file: &Path, change: &Change<'_>) {
+        if let Some((id, copies)) = change.known.higher_min_copies(&self.cluster, self.node.chain) {
+            say!(
+                "warning: node {id} uses a setting that {} lacks: put `min-copies = {copies}` at \
+                 the top of that file before you start the new node",
+                quoted(file)
+            );
+        }
     }
 }
 
@@ -118,14 +131,9 @@ impl Newcomer {
         })?;
         directories::finish_adding(&node, base);
         let node = grown.cluster().node(node.id).map_err(wrong)?.clone();
-        if let Some((id, copies)) = change.known.higher_min_copies(&grown, node.chain) {
-            say!(
-                "warning: node {id} uses a setting that {} lacks: put `min-copies = {copies}` at \
-                 the top of that file before you start the new node",
-                quoted(file)
-            );
-        }
-        Ok(Added { cluster: grown, node, told })
+        let added = Added { cluster: grown, node, told };
+        added.warn_of_min_copies(file, change);
+        Ok(added)
     }
 
     /// Returns the node that an interrupted command has created, if it can still join. Removes the
