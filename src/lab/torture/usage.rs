@@ -4,16 +4,15 @@ use super::nodes::Nodes;
 use crate::lab::process::memory;
 use crate::lab::table::Table;
 use chainring_proofs::checker::run::grouped;
+use rustix::fs::{SeekFrom, seek};
 use std::collections::BTreeMap;
-use std::fs;
-use std::os::unix::fs::MetadataExt;
+use std::fs::{self, File};
 use std::path::Path;
 use std::time::Duration;
 
-/// Each resource, and by how much it may grow besides a tenth. A replica's file starts at 64 MiB,
-/// and doubles.
+/// Each resource, and by how much it may grow besides a tenth.
 const RESOURCES: [(&str, u64); 4] =
-    [("MiB of memory", 16), ("threads", 2), ("descriptors", 16), ("MiB on disk", 64)];
+    [("MiB of memory", 16), ("threads", 2), ("descriptors", 16), ("MiB on disk", 32)];
 
 /// The shortest soak in which growth is a failure. In a shorter one, logs and caches still fill.
 const JUDGED: Duration = Duration::from_secs(40 * 60);
@@ -87,15 +86,26 @@ fn sample(process: u32, dir: &Path) -> Option<[u64; 4]> {
     Some([memory(process)? >> 20, count("task")?, count("fd")?, disk_bytes(dir) >> 20])
 }
 
-/// Returns the space that the files below a directory take.
+/// Returns how much of the files below a directory has been written.
 fn disk_bytes(dir: &Path) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let size = |entry: fs::DirEntry| match entry.metadata() {
         Ok(it) if it.is_dir() => disk_bytes(&entry.path()),
-        Ok(it) => it.blocks() * 512,
-        Err(_) => 0,
+        _ => File::open(entry.path()).map_or(0, |file| written_bytes(&file)),
     };
     entries.map(size).sum()
+}
+
+/// Leaves out the space that is only reserved. A store reserves as much again when it is half full.
+fn written_bytes(file: &File) -> u64 {
+    let mut written = 0;
+    let mut end = 0;
+    while let Ok(start) = seek(file, SeekFrom::Data(end)) {
+        let Ok(hole) = seek(file, SeekFrom::Hole(start)) else { break };
+        written += hole - start;
+        end = hole;
+    }
+    written
 }
 
 #[cfg(test)]
@@ -113,5 +123,21 @@ mod tests {
         assert_eq!(complaints([40, 200, 210, 205]), [""; 0]);
         assert_eq!(complaints([150, 100, 160, 150]), [""; 0]);
         assert!(Usage::default().complaints(JUDGED)[0].contains("no node was measured"));
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn reserved_space_is_not_counted() {
+        use rustix::fs::{FallocateFlags, fallocate};
+        use std::os::unix::fs::FileExt;
+
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("replica")).unwrap();
+        let file = File::create(dir.path().join("replica/data.mdb")).unwrap();
+        fallocate(&file, FallocateFlags::empty(), 0, 16 << 20).unwrap();
+        for at in [0, 8 << 20] {
+            file.write_all_at(&vec![1; 2 << 20], at).unwrap();
+        }
+        assert_eq!(disk_bytes(dir.path()), 4 << 20);
     }
 }
