@@ -96,7 +96,7 @@ fn disk_bytes(dir: &Path) -> u64 {
     entries.map(size).sum()
 }
 
-/// Leaves out the space that is only reserved. A store reserves as much again when it is half full.
+/// Leaves out the space that is only reserved. A store doubles its file before that is full.
 fn written_bytes(file: &File) -> u64 {
     let mut written = 0;
     let mut end = 0;
