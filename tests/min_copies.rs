@@ -236,9 +236,12 @@ fn a_file_without_the_setting_of_the_nodes_adds_no_chain_and_warns_a_new_node() 
     assert!(!added.status.success() && said.contains("put `min-copies = 3`"), "{said}");
     assert_eq!(std::fs::read_to_string(old).unwrap(), before);
 
-    let joined = run(&["join", "--config", old]);
-    let said = String::from_utf8_lossy(&joined.stdout);
-    assert!(joined.status.success() && said.contains("put `min-copies = 3`"), "{said}");
+    // The second `replace` finds the node that the first has added.
+    for command in [&["join"][..], &["replace", "4"], &["replace", "4"]] {
+        let done = run(&[command, &["--config", old]].concat());
+        let said = String::from_utf8_lossy(&done.stdout);
+        assert!(done.status.success() && said.contains("put `min-copies = 3`"), "{done:?}");
+    }
 }
 
 /// With `min-copies = 1` a chain goes on with one member, and says so.
