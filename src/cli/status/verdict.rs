@@ -224,7 +224,10 @@ impl Chain {
             // A forgotten node stays in the view for as long as the chain cannot do without it.
             let existing = self.nodes.iter().filter(|it| it.node.is_some() || is_live(it));
             if existing.count() < needed && deciding.is_enough() {
-                remedy += "; too few nodes are left for that: add one with `join`";
+                remedy += &format!(
+                    "; the cluster file has too few nodes for that: add one with `join --chain {}`",
+                    self.chain
+                );
             }
             remedy += deciding.last_resort(is_asked);
             return down(&counts, copies, deciding, &remedy);

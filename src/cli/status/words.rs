@@ -445,6 +445,6 @@ chain 1, epoch 7: 2 members
              start nodes 1, 3; if disks are lost for good, run `recover`"
         );
         assert!(verdict(&[1, 2, 3], &[]).starts_with("DOWN: 0 of 3 copies, 0 of 3 coordinators"));
-        assert!(!verdict(&[1, 2], &[1, 3]).contains("`join`"), "node 2 can be started");
+        assert!(!verdict(&[1, 2], &[1, 3]).contains("`join"), "node 2 can be started");
     }
 }

@@ -183,8 +183,9 @@ fn heal(site: &Site<'_>, judge: Judge, when: &str) -> Result<bool, String> {
             return Ok(false);
         }
         refill_ring(site, host)?;
-        if status.contains("add one with `join`") {
-            refill_chains(site, host)?;
+        let advised = status.split_once("add one with `join").and_then(|it| it.1.split_once('`'));
+        if let Some((options, _)) = advised {
+            join(site, host, options)?;
         }
         if status.contains("coordinators --count N") {
             fill_vacancies(site, host)?;
@@ -239,18 +240,6 @@ fn replace_lost_nodes(site: &Site<'_>) -> Result<Option<String>, String> {
 fn refill_ring(site: &Site<'_>, from: Host) -> Result<(), String> {
     let is_short = site.record().listed().count() < site.plan.hosts.len().min(REPLICAS);
     if is_short && site.record().is_ring { join(site, from, "") } else { Ok(()) }
-}
-
-/// Adds a node to each chain that has fewer than it needs, as `status` advises.
-fn refill_chains(site: &Site<'_>, from: Host) -> Result<(), String> {
-    let listed = Vec::from_iter(site.record().listed().map(|(_, node)| node.chain));
-    for chain in BTreeSet::from_iter(&listed) {
-        let needed = site.record().view(*chain).map_or(0, |view| view.needed);
-        if listed.iter().filter(|it| *it == chain).count() < needed {
-            join(site, from, &format!(" --chain {chain}"))?;
-        }
-    }
-    Ok(())
 }
 
 /// Adds a node on a host that has had none, if there is such a host.
