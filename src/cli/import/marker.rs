@@ -114,12 +114,16 @@ impl Marker {
     /// a second run is refused if a `DEL` without an answer has taken effect.
     pub fn remove(&self) -> Result<(), String> {
         let fence = self.fence.for_harmless_commands();
-        let delete = |key| ask(&mut fence.connect(&self.cluster)?, &["DEL", key]);
+        let check_lease = || if fence.has_entry() { Ok(()) } else { self.lease.check() };
+        let delete = |key| {
+            let connection = &mut fence.connect(&self.cluster)?;
+            check_lease()?;
+            ask(connection, &["DEL", key])
+        };
         let mut first_failure = None;
         while let Err(why) = delete(&self.incomplete).and_then(|_| delete(&self.running)) {
-            let may_have_successor = !fence.has_entry() && self.lease.check().is_err();
             let failing = first_failure.get_or_insert_with(Instant::now).elapsed();
-            if may_have_successor || failing >= pages::PATIENCE {
+            if check_lease().is_err() || failing >= pages::PATIENCE {
                 return Err(why);
             }
             thread::sleep(pages::PAUSE);
