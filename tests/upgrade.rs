@@ -273,6 +273,20 @@ fn a_ring_of_release_0_1_10_opens_whole() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_chain_of_feature_level_4_opens_whole() {
+    let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, "7-973beb17"));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 25);
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_ring_of_feature_level_4_opens_whole() {
+    let cluster = opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, "7-973beb17"));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 8);
+}
+
+#[test]
 fn two_chains_of_format_7_open_whole_in_the_middle_of_a_move() {
     finishes_its_move(|file| replace_with(file, &named_archive("moves-7")));
 }
@@ -286,7 +300,7 @@ fn two_chains_of_release_0_1_10_open_whole_in_the_middle_of_a_move() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn two_chains_of_feature_level_4_keep_and_change_their_functions() {
-    let cluster = finishes_its_move(|file| replace_with(file, &named_archive("moves-7-level-4")));
+    let cluster = finishes_its_move(|file| replace_with(file, &named_archive("moves-7-973beb17")));
     cluster.move_keys(2, "--prefix settled:");
     assert_eq!(ask(&cluster, 0, "FCALL seven 1 settled:1; FUNCTION FLUSH"), "7; OK");
     assert_eq!(ask(&cluster, 0, "FCALL seven 1 settled:1"), "-ERR Function not found");

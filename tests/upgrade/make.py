@@ -258,7 +258,7 @@ class Cluster:
 
 
 def has_level(file: Path, level: int) -> bool:
-    return file.exists() and int(file.read_text()) == level
+    return file.exists() and int(file.read_text()) >= level
 
 
 def write_typed(cluster: Cluster, typed: list[tuple[str, str | None]]) -> None:
@@ -347,7 +347,8 @@ def make_moves(program: str, label: str) -> None:
             connect(cluster.ports[0]).execute_command("FUNCTION", "LOAD", LIBRARY)
             move = [program, "chains", "move", *config, "--to", "2", "--prefix"]
             subprocess.run([*move, "settled:1", "--force"], check=True)
-            with subprocess.Popen([*move, "settled:", "--watch", "600"]) as moving:
+            # The nodes go on with the command when a test starts them, and watch for as long again.
+            with subprocess.Popen([*move, "settled:", "--watch", "10"]) as moving:
                 until("all is copied", lambda: b"keys copied" in subprocess.check_output(chains))
                 cluster.kill(1, 2)
                 moving.kill()
