@@ -10,6 +10,7 @@ use super::monitor::{self, LOOK};
 use super::plan::{self, Action, Maintenance};
 use super::record::{Command, Judge, Node, Record, Span};
 use super::site::Site;
+use crate::cli::common::pages;
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
 use std::time::Duration;
@@ -21,8 +22,8 @@ const AGAIN: Duration = Duration::from_secs(1);
 /// How long an operator waits for a restarted node to serve.
 const RESTART: Duration = Duration::from_secs(5);
 
-/// How long a restore tries at least to delete its own keys: until its lease ends.
-const CLEAN_UP: Duration = Duration::from_secs(19);
+/// How long a restore without a fence tries at least to delete its own keys.
+const LEASE: Duration = Duration::from_secs(19);
 
 /// The number of replicas of a ring's keys.
 const REPLICAS: usize = 3;
@@ -98,7 +99,9 @@ fn finish_commands(site: &Site<'_>) -> Result<(), String> {
         // A restore can be killed when it has written everything, or try in vain to clean up. Then
         // all keys must be there.
         let may_be_whole = |it: &Command| {
-            let took_long = it.span.ended - it.span.began >= CLEAN_UP;
+            let is_fenced = !it.output.contains("the nodes cannot shut it out");
+            let patience = if is_fenced { pages::PATIENCE } else { LEASE };
+            let took_long = it.span.ended - it.span.began >= patience;
             it.code.is_none() || took_long && it.output.contains("all keys are written")
         };
         let may_have_ended = all.iter().any(|it| it.is("restore") && may_be_whole(it));
