@@ -401,6 +401,17 @@ fn exports_and_backups_of_release_0_1_9_come_back_whole() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn exports_and_backups_of_versions_0_1_10_and_0_1_11_come_back_whole() {
+    for command in [["import", "backup", "--config"], ["restore", "moment", "--into"]] {
+        for format in ["7-1a0af7b7", "7-973beb17"] {
+            assert!(comes_back_whole(Protocol::Chain, format, command) > 25);
+            assert!(comes_back_whole(Protocol::Ring, format, command) > 8);
+        }
+    }
+}
+
+#[test]
 fn the_version_says_which_nodes_and_stores_fit() {
     let said = |flag| String::from_utf8(run(&[flag]).stdout).unwrap();
     let program = format!("chainring {}", env!("CARGO_PKG_VERSION"));
