@@ -175,14 +175,16 @@ pub fn map(cluster: &ClusterFile) -> ShardMap {
     })
 }
 
+/// Returns what a node says of its health, if it answers.
+pub fn health(cluster: &ClusterFile, node: &NodeConfig) -> Option<NodeHealth> {
+    let status: String = ask(cluster, node, &command("STATUS")).ok()?;
+    let mut status: serde_json::Value = serde_json::from_str(&status).ok()?;
+    Some(serde_json::from_value(status["health"].take()).unwrap_or_default())
+}
+
 /// Returns what each node that answers says of its health.
 pub fn healths(cluster: &ClusterFile) -> impl Iterator<Item = NodeHealth> {
-    let health = |node: &NodeConfig| {
-        let status: String = ask(cluster, node, &command("STATUS")).ok()?;
-        let mut status: serde_json::Value = serde_json::from_str(&status).ok()?;
-        Some(serde_json::from_value(status["health"].take()).unwrap_or_default())
-    };
-    way::for_each(cluster, |_, node| health(node)).into_iter().flatten()
+    way::for_each(cluster, |_, node| health(cluster, node)).into_iter().flatten()
 }
 
 /// Returns the highest feature level that a running node uses.
