@@ -17,6 +17,10 @@ const CUT_MARGIN: Duration = Duration::from_secs(2);
 /// How much longer it may take after a link has become too narrow for QUIC.
 const NARROW_MARGIN: Duration = Duration::from_secs(5);
 
+/// How much longer it may take if a member has to be removed with the vote of a node that has just
+/// started. The other coordinators have lacked a majority, and retry only every few seconds by now.
+const VOTE_MARGIN: Duration = Duration::from_secs(2);
+
 /// How long before and after `HEALTHY` nothing may have changed, for that verdict to be judged.
 pub const STEADY: Duration = Duration::from_secs(3);
 
@@ -154,10 +158,16 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
     let views = chains.iter().map(|chain| record.views_during(*chain, span));
     let Some(views) = views.collect::<Option<Vec<_>>>() else { return false };
     let has_role = |view: &&View| view.members.contains(&id) || view.coordinators.contains(&id);
+    let has_just_started = |node: &u32| {
+        let mut starts = record.nodes[node].processes.iter().skip(1).map(|process| process.began);
+        starts.any(|start| start <= span.began && span.began < start + VOTE_MARGIN)
+    };
     let is_quorum = |nodes: &[(u32, Host)]| {
         let has = |node: &&u32| nodes.iter().any(|(id, _)| id == *node);
         let suffices = |view: &&View| {
-            2 * view.coordinators.iter().filter(has).count() > view.coordinators.len()
+            let is_whole = view.members.iter().all(|member| has(&member));
+            let votes = |node: &&u32| has(node) && (is_whole || !has_just_started(node));
+            2 * view.coordinators.iter().filter(votes).count() > view.coordinators.len()
                 && view.members.iter().filter(has).count() >= view.needed
         };
         has(&&id)
@@ -273,6 +283,23 @@ mod tests {
         let mut later = narrowed(false, 3, 10);
         later.faults[0].span.began = Duration::from_secs(25);
         assert!(blames(resumes(&later)));
+    }
+
+    #[test]
+    fn a_removal_may_take_seven_seconds_from_the_start_of_a_node_that_has_to_vote() {
+        let restarted = |pause, is_first_down| {
+            let mut record = narrowed(false, 2, pause);
+            let before = Span { began: Duration::ZERO, ended: Duration::from_secs(1) };
+            let after = Span::since(Duration::from_secs(10));
+            record.faults.clear();
+            record.nodes.get_mut(&3).unwrap().processes = vec![before, after];
+            record.nodes.get_mut(&1).unwrap().processes =
+                if is_first_down { vec![before] } else { vec![before, after] };
+            blames(resumes(&record))
+        };
+        assert!(!restarted(7, true));
+        assert!(restarted(8, true));
+        assert!(restarted(7, false), "nobody has to be removed");
     }
 
     #[test]
