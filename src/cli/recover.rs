@@ -9,12 +9,14 @@
 //! the exit code is then 1. On a ring, each key keeps the write with the highest ballot, also among
 //! the copies of an unfinished rebalancing.
 
+mod leavers;
+
 use crate::cli::common::Where;
 use crate::cli::common::chains::{self, OLD_PLACEMENT, Refusal, command};
 use crate::cli::common::members::UNTIL_SILENT;
 use crate::cli::coordinators::group::{AGAIN, Group, command_for_count, is_running};
+use crate::cli::me;
 use crate::cli::status::{self, Report, RingReport};
-use crate::cli::{leave, me};
 use chainring::config::{NodeConfig, Protocol};
 use chainring::internal::ClusterFile;
 use chainring_commands::Level;
@@ -58,7 +60,8 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
             Err(why) => silent.push(why),
         }
     }
-    groups.retain(|group| !group.has_majority() || is_half_recovered(group));
+    let (groups, intact): (Vec<_>, Vec<_>) =
+        groups.into_iter().partition(|group| !group.has_majority() || is_half_recovered(group));
     if let Some(why) = silent.first().filter(|_| groups.is_empty()) {
         return Err(why.clone());
     }
@@ -105,7 +108,10 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
             false => (group.coordinators.len() | 1, impose(group)?),
         };
         say!("the coordinators of {} are {}.", cluster.name_of(chain), group.names());
-        let kept = keep_members(&group);
+        // Chain 1 had the operations of all chains.
+        let others = intact.iter().filter(|_| chain == 1);
+        let others = others.filter_map(|other| Group::look(&cluster, other.chain).ok());
+        let kept = std::iter::once(group).chain(others).try_for_each(|it| leavers::keep(&it));
         remove_members(&cluster, chain, &lost).and(kept)?;
         if cluster.protocol == Protocol::Ring
             && let Some(advice) =
@@ -301,32 +307,6 @@ fn impose(mut group: Group<'_>) -> Result<Group<'_>, String> {
         group = Group::look(group.cluster, group.chain)?;
     }
     Ok(group)
-}
-
-/// Cancels the `leave` of a chain's surviving members. A leaving member asks for no lease, and the
-/// operation that would take the order back may be lost with the coordinators.
-fn keep_members(group: &Group<'_>) -> Result<(), String> {
-    let cluster = group.cluster;
-    if cluster.protocol == Protocol::Ring {
-        return Ok(());
-    }
-    let is_leaving =
-        |node: &NodeConfig| chains::health(cluster, node).is_some_and(|it| it.is_leaving);
-    let survivors = &group.members & &group.live;
-    for node in cluster.nodes.iter().filter(|it| survivors.contains(&it.id) && is_leaving(it)) {
-        let id = node.id;
-        say!("node {id} was leaving, and stays a member.");
-        let start = Instant::now();
-        while is_leaving(node) {
-            let told = leave::belong(cluster, id, "JOIN");
-            if start.elapsed() >= PATIENCE {
-                let why = told.err().unwrap_or(format!("node {id} is still leaving"));
-                return Err(format!("{why}. Run `{} join --id {id}`, or it cannot serve", me()));
-            }
-            std::thread::sleep(AGAIN);
-        }
-    }
-    Ok(())
 }
 
 /// Force-removes the lost members, as far as writes wait for them.

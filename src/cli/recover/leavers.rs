@@ -1,0 +1,53 @@
+//! Cancels the `leave` of members whose operation is lost with the coordinators.
+//!
+//! A leaving member of a chain asks for no lease. If the chain needs it, only that operation would
+//! take the order back. A ring's member serves until it has left.
+
+use crate::cli::common::chains;
+use crate::cli::coordinators::group::{AGAIN, Group};
+use crate::cli::{leave, me};
+use chainring::config::{NodeConfig, Protocol};
+use chainring::internal::ClusterFile;
+use std::time::{Duration, Instant};
+
+/// How long a node may take to learn that its operation is gone, and to store the new order.
+const PATIENCE: Duration = Duration::from_secs(15);
+
+/// Makes sure that no running member of a chain is leaving.
+pub fn keep(group: &Group<'_>) -> Result<(), String> {
+    let cluster = group.cluster;
+    if cluster.protocol == Protocol::Ring {
+        return Ok(());
+    }
+    let survivors = &group.members & &group.live;
+    let mut nodes = cluster.nodes.iter().filter(|node| survivors.contains(&node.id));
+    nodes.try_for_each(|node| keep_node(cluster, node))
+}
+
+fn keep_node(cluster: &ClusterFile, node: &NodeConfig) -> Result<(), String> {
+    let id = node.id;
+    let start = Instant::now();
+    let mut was_leaving = false;
+    loop {
+        let why = match chains::health(cluster, node) {
+            Some(health) if !health.is_leaving => break,
+            Some(_) => {
+                was_leaving = true;
+                let told = leave::belong(cluster, id, "JOIN");
+                told.err().unwrap_or(format!("node {id} is still leaving"))
+            }
+            None => format!("node {id} no longer answers"),
+        };
+        if start.elapsed() >= PATIENCE {
+            let me = me();
+            return Err(format!(
+                "{why}. If `{me} status` says that it leaves, run `{me} join --id {id}`"
+            ));
+        }
+        std::thread::sleep(AGAIN);
+    }
+    if was_leaving {
+        say!("node {id} was leaving, and stays a member.");
+    }
+    Ok(())
+}
