@@ -21,6 +21,9 @@ const NARROW_MARGIN: Duration = Duration::from_secs(5);
 /// started. The other coordinators have lacked a majority, and retry only every few seconds by now.
 const VOTE_MARGIN: Duration = Duration::from_secs(2);
 
+/// After how long without a majority a coordinator's ballots are up to a second apart, and more.
+const BACKS_OFF: Duration = Duration::from_secs(3);
+
 /// How long before and after `HEALTHY` nothing may have changed, for that verdict to be judged.
 pub const STEADY: Duration = Duration::from_secs(3);
 
@@ -140,6 +143,17 @@ fn awaits_narrow_link(record: &Record, host: Host, span: Span) -> bool {
     })
 }
 
+/// Returns whether a coordinator has just returned to another, which has backed off meanwhile.
+fn meets_backoff(record: &Record, view: &View, id: u32, span: Span) -> bool {
+    let processes = |id: &u32| record.nodes.get(id).into_iter().flat_map(|node| &node.processes);
+    processes(&id).zip(processes(&id).skip(1)).any(|(before, after)| {
+        let absence = Span { began: after.began.saturating_sub(BACKS_OFF), ended: after.began };
+        (after.began..after.began + VOTE_MARGIN).contains(&span.began)
+            && before.ended <= absence.began
+            && view.coordinators.iter().flat_map(processes).any(|other| other.covers(absence))
+    })
+}
+
 fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> bool {
     let has_fault = |one: Host, other: Host| {
         let strikes = |target: &Target| match target {
@@ -158,15 +172,12 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
     let views = chains.iter().map(|chain| record.views_during(*chain, span));
     let Some(views) = views.collect::<Option<Vec<_>>>() else { return false };
     let has_role = |view: &&View| view.members.contains(&id) || view.coordinators.contains(&id);
-    let has_just_started = |node: &u32| {
-        let mut starts = record.nodes[node].processes.iter().skip(1).map(|process| process.began);
-        starts.any(|start| start <= span.began && span.began < start + VOTE_MARGIN)
-    };
     let is_quorum = |nodes: &[(u32, Host)]| {
         let has = |node: &&u32| nodes.iter().any(|(id, _)| id == *node);
         let suffices = |view: &&View| {
-            let is_whole = view.members.iter().all(|member| has(&member));
-            let votes = |node: &&u32| has(node) && (is_whole || !has_just_started(node));
+            let needs_ballot = !record.is_ring && !view.members.iter().all(|member| has(&member));
+            let is_late = |node: u32| needs_ballot && meets_backoff(record, view, node, span);
+            let votes = |node: &&u32| has(node) && !is_late(**node);
             2 * view.coordinators.iter().filter(votes).count() > view.coordinators.len()
                 && view.members.iter().filter(has).count() >= view.needed
         };
@@ -287,9 +298,9 @@ mod tests {
 
     #[test]
     fn a_removal_may_take_seven_seconds_from_the_start_of_a_node_that_has_to_vote() {
-        let restarted = |pause, is_first_down| {
+        let restarted = |pause, stop, is_first_down| {
             let mut record = narrowed(false, 2, pause);
-            let before = Span { began: Duration::ZERO, ended: Duration::from_secs(1) };
+            let before = Span { began: Duration::ZERO, ended: Duration::from_secs(stop) };
             let after = Span::since(Duration::from_secs(10));
             record.faults.clear();
             record.nodes.get_mut(&3).unwrap().processes = vec![before, after];
@@ -297,9 +308,10 @@ mod tests {
                 if is_first_down { vec![before] } else { vec![before, after] };
             blames(resumes(&record))
         };
-        assert!(!restarted(7, true));
-        assert!(restarted(8, true));
-        assert!(restarted(7, false), "nobody has to be removed");
+        assert!(!restarted(7, 1, true));
+        assert!(restarted(8, 1, true));
+        assert!(restarted(7, 1, false), "nobody has to be removed");
+        assert!(restarted(7, 9, true), "nobody has backed off");
     }
 
     #[test]
