@@ -60,8 +60,7 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
             Err(why) => silent.push(why),
         }
     }
-    let (groups, intact): (Vec<_>, Vec<_>) =
-        groups.into_iter().partition(|group| !group.has_majority() || is_half_recovered(group));
+    groups.retain(|group| !group.has_majority() || is_half_recovered(group));
     if let Some(why) = silent.first().filter(|_| groups.is_empty()) {
         return Err(why.clone());
     }
@@ -98,6 +97,8 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     if !args.yes {
         confirm(|| groups.iter().all(is_as_shown))?;
     }
+    let recovered = BTreeSet::from_iter(groups.iter().map(|group| group.chain));
+    let mut problems = Vec::new();
     for group in groups {
         let (chain, lost) = (group.chain, lost(&group));
         let (before, group) = match group.has_majority() {
@@ -108,11 +109,8 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
             false => (group.coordinators.len() | 1, impose(group)?),
         };
         say!("the coordinators of {} are {}.", cluster.name_of(chain), group.names());
-        // Chain 1 had the operations of all chains.
-        let others = intact.iter().filter(|_| chain == 1);
-        let others = others.filter_map(|other| Group::look(&cluster, other.chain).ok());
-        let kept = std::iter::once(group).chain(others).try_for_each(|it| leavers::keep(&it));
-        remove_members(&cluster, chain, &lost).and(kept)?;
+        problems.extend(leavers::keep(&group));
+        remove_members(&cluster, chain, &lost)?;
         if cluster.protocol == Protocol::Ring
             && let Some(advice) =
                 RingReport::of(&cluster, &status::ask_each(&cluster)?).upgrade_advice()
@@ -127,10 +125,10 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
             me = me()
         );
     }
-    match silent.first() {
-        Some(why) => Err(format!("not all chains are recovered, because {why}")),
-        None => Ok(ExitCode::SUCCESS),
-    }
+    problems.extend(leavers::keep_in_other_chains(&cluster, &recovered)?);
+    problems
+        .extend(silent.first().map(|why| format!("not all chains are recovered, because {why}")));
+    if problems.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(problems.join("; ")) }
 }
 
 /// Asks the operator, who may take long, and then checks that what was shown still holds.
@@ -207,7 +205,8 @@ fn tell(cluster: &ClusterFile, node: &NodeConfig, name: &str) -> Result<(), Stri
 /// Returns whether an interrupted run may have imposed the coordinators: the epoch has jumped, they
 /// all answer, and writes wait for members that are down.
 ///
-/// A later outage can look the same. Then this command only does what `force-remove --all` does.
+/// A later outage can look the same. Then this command does what `force-remove --all` does, and
+/// cancels each `leave`.
 fn is_half_recovered(group: &Group<'_>) -> bool {
     group.epoch > RECOVERY_GAP
         && group.coordinators.iter().all(|one| group.live.contains(&one.node))

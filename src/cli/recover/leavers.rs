@@ -5,23 +5,39 @@
 
 use crate::cli::common::chains;
 use crate::cli::coordinators::group::{AGAIN, Group};
+use crate::cli::status::{self, Report};
 use crate::cli::{leave, me};
 use chainring::config::{NodeConfig, Protocol};
 use chainring::internal::ClusterFile;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// How long a node may take to learn that its operation is gone, and to store the new order.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// Makes sure that no running member of a chain is leaving.
-pub fn keep(group: &Group<'_>) -> Result<(), String> {
+/// Makes sure that no running member of a chain is leaving. Returns a sentence for each that may be.
+pub fn keep(group: &Group<'_>) -> Vec<String> {
     let cluster = group.cluster;
     if cluster.protocol == Protocol::Ring {
-        return Ok(());
+        return Vec::new();
     }
     let survivors = &group.members & &group.live;
-    let mut nodes = cluster.nodes.iter().filter(|node| survivors.contains(&node.id));
-    nodes.try_for_each(|node| keep_node(cluster, node))
+    let nodes = cluster.nodes.iter().filter(|node| survivors.contains(&node.id));
+    nodes.filter_map(|node| keep_node(cluster, node).err()).collect()
+}
+
+/// Does the same in the chains that were not recovered, if chain 1 was. It had their operations.
+pub fn keep_in_other_chains(
+    cluster: &ClusterFile,
+    recovered: &BTreeSet<u32>,
+) -> Result<Vec<String>, String> {
+    if !recovered.contains(&1) || cluster.chains().all(|chain| recovered.contains(&chain)) {
+        return Ok(Vec::new());
+    }
+    let report = Report::of(cluster, &status::ask_each(cluster)?);
+    let others = report.chains.iter().filter(|chain| !recovered.contains(&chain.chain));
+    let answering = others.filter_map(|chain| Group::of_chain(cluster, chain).ok());
+    Ok(answering.flat_map(|group| keep(&group)).collect())
 }
 
 fn keep_node(cluster: &ClusterFile, node: &NodeConfig) -> Result<(), String> {
