@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 /// How long a node may take to learn that its operation is gone, and to store the new order.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// Makes sure that no running member of a chain is leaving. Returns a sentence for each that may be.
+/// Cancels the `leave` of running members. Returns a sentence for each that may still be leaving.
 pub fn keep(group: &Group<'_>) -> Vec<String> {
     let cluster = group.cluster;
     if cluster.protocol == Protocol::Ring {
