@@ -109,7 +109,9 @@ fn awaits_missing_chain(record: &Record, span: Span) -> bool {
     let is_removing = taken("chains remove").next().is_some()
         && record.commands.iter().any(|it| gives_up(it) && span.began < it.span.ended);
     let is_missing = options.any(|it| it[0] == "--host" && !had_node(&it[1]));
-    taken("recover").next().is_some() && (is_missing || is_removing)
+    // A node that misses the views after a forced removal cannot rule out a re-bootstrap.
+    let is_forced = taken("recover").chain(taken("force-remove")).next().is_some();
+    is_forced && (is_missing || is_removing)
 }
 
 /// Returns whether a link between two members that are no coordinators has only just been cut.
