@@ -360,10 +360,12 @@ impl Membership {
         let older = self.cluster();
         let mut compared = comparable(newer);
         // The same values may now be written in another way. The gateway to another chain may also
-        // keep a lower one, since that chain's members apply their own.
+        // keep a lower one, since that chain's members apply their own. And a list alone changes
+        // none: a chain that the file lacks only seems shorter once a first member is forgotten.
+        let has_same_settings = !is_edited && file.min_copies == state.file.min_copies;
         let is_kept = |(chain, _)| {
             let [old, new] = [&state.applied, &applied].map(|file| file.copies(chain));
-            old == new || old < new && chain != self.own.chain
+            old == new || (old < new || has_same_settings) && chain != self.own.chain
         };
         if older.chains().zip(newer.chains()).all(is_kept) {
             compared.min_copies = older.min_copies;
