@@ -97,7 +97,7 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     if !args.yes {
         confirm(|| groups.iter().all(is_as_shown))?;
     }
-    let recovered = BTreeSet::from_iter(groups.iter().map(|group| group.chain));
+    let to_recover = BTreeSet::from_iter(groups.iter().map(|group| group.chain));
     let mut problems = Vec::new();
     for group in groups {
         let (chain, lost) = (group.chain, lost(&group));
@@ -111,6 +111,9 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
         say!("the coordinators of {} are {}.", cluster.name_of(chain), group.names());
         problems.extend(leavers::keep(&group));
         remove_members(&cluster, chain, &lost)?;
+        if chain == 1 {
+            problems.extend(leavers::keep_in_other_chains(&cluster, &to_recover)?);
+        }
         if cluster.protocol == Protocol::Ring
             && let Some(advice) =
                 RingReport::of(&cluster, &status::ask_each(&cluster)?).upgrade_advice()
@@ -125,7 +128,6 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
             me = me()
         );
     }
-    problems.extend(leavers::keep_in_other_chains(&cluster, &recovered)?);
     problems
         .extend(silent.first().map(|why| format!("not all chains are recovered, because {why}")));
     if problems.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(problems.join("; ")) }

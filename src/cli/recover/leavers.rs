@@ -26,16 +26,16 @@ pub fn keep(group: &Group<'_>) -> Vec<String> {
     nodes.filter_map(|node| keep_node(cluster, node).err()).collect()
 }
 
-/// Does the same in the chains that were not recovered, if chain 1 was. It had their operations.
+/// Does the same in the chains that need no recovery. Chain 1 had their operations too.
 pub fn keep_in_other_chains(
     cluster: &ClusterFile,
-    recovered: &BTreeSet<u32>,
+    to_recover: &BTreeSet<u32>,
 ) -> Result<Vec<String>, String> {
-    if !recovered.contains(&1) || cluster.chains().all(|chain| recovered.contains(&chain)) {
+    if cluster.chains().all(|chain| to_recover.contains(&chain)) {
         return Ok(Vec::new());
     }
     let report = Report::of(cluster, &status::ask_each(cluster)?);
-    let others = report.chains.iter().filter(|chain| !recovered.contains(&chain.chain));
+    let others = report.chains.iter().filter(|chain| !to_recover.contains(&chain.chain));
     let answering = others.filter_map(|chain| Group::of_chain(cluster, chain).ok());
     Ok(answering.flat_map(|group| keep(&group)).collect())
 }
