@@ -68,7 +68,13 @@ pub fn operate(site: &Site<'_>, planned: &plan::Command) -> Result<Option<Comman
     }
     let may_lose = may_lose_writes(site, &command);
     let before = command.is("backup").then(|| site.ledger.entries());
-    site.ledger.forgive_if(may_lose, || execute(site, &mut command, planned.interruption))?;
+    let executed =
+        site.ledger.forgive_if(may_lose, || execute(site, &mut command, planned.interruption));
+    // The power can fail just before the command's process starts.
+    if executed.is_err() && !command.span.has_ended() && site.with(host, |it| it.power_cuts > 0) {
+        return skip("its host has no power");
+    }
+    executed?;
     if let Some(before) = before.filter(|_| command.code == Some(0)) {
         writers::check_backup(site, &command, &before);
     }

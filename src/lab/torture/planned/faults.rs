@@ -180,10 +180,10 @@ fn copy_file(site: &Site<'_>, from: Host, to: Host) -> Result<(), String> {
     if site.with(to, |it| it.node.as_ref().is_some_and(|node| cluster.node(node.id).is_err())) {
         return Err("that file lacks the host's node".into());
     }
-    let adds_node = |it: &Command| it.is("join") || it.is("replace") || it.is("chains add");
+    let adds_node = |it: &Command| it.is("join") || it.is("replace");
     let is_running = |it: &&Command| it.host == to && !it.span.has_ended();
     if site.record().commands.iter().filter(is_running).any(adds_node) {
-        return Err("a command is adding a node to the host's file".into());
+        return Err("a command is adding the host's node to its file".into());
     }
     files::copy(CLUSTER_FILE, from, to)
 }
