@@ -285,6 +285,11 @@ struct File {
     node: Vec<Spanned<NodeTable>>,
 }
 
+/// Returns the default `min-copies` of a chain that began with so many members.
+pub(crate) fn default_copies(first_members: usize) -> usize {
+    if first_members >= 3 { 2 } else { 1 }
+}
+
 fn default_mtu() -> Spanned<usize> {
     Spanned::new(0..0, 1400)
 }
@@ -461,7 +466,7 @@ impl Cluster {
 
     /// Returns a chain's default `min-copies`.
     pub fn usual_copies(&self, chain: u32) -> usize {
-        if self.first_members(chain).len() >= 3 { 2 } else { 1 }
+        default_copies(self.first_members(chain).len())
     }
 
     /// The view that a chain begins with.

@@ -16,6 +16,7 @@
 //! it finds its entry in its directory or, at its first start, by asking the nodes in the file. A
 //! start takes a second longer while any other node is down.
 
+mod added_chains;
 mod file;
 pub(crate) mod remote;
 
@@ -26,6 +27,7 @@ use crate::config::{
     self, Addresses, Cluster, ClusterFile, GivenOut, NodeConfig, NodeTable, Protocol, Tuning,
 };
 use crate::files;
+use added_chains::AddedChain;
 use chainring_commands::internal::cold;
 use chainring_model::roster::{self, Entry, Objection};
 use serde::{Deserialize, Serialize};
@@ -58,6 +60,9 @@ pub struct Members {
     /// In the order of their numbers; none is forgotten.
     #[serde(default, rename = "node")]
     nodes: Vec<NodeTable>,
+    /// In the order of their numbers. Releases before 0.1.11 ignore it.
+    #[serde(default, rename = "added-chain", skip_serializing_if = "Vec::is_empty")]
+    added_chains: Vec<AddedChain>,
 }
 
 impl Members {
@@ -66,8 +71,15 @@ impl Members {
         let table = |node| NodeTable::new(node, tuning.addresses(node));
         let mut nodes: Vec<_> = cluster.nodes.iter().map(table).collect();
         cold::sort_by_key(&mut nodes, |node| node.id);
-        let (forgotten, highest_ids) = (BTreeSet::new(), cluster.given_out);
-        Members { cluster: cluster.cluster, forgotten, highest_ids, nodes }
+        let mut members = Members {
+            cluster: cluster.cluster,
+            forgotten: BTreeSet::new(),
+            highest_ids: cluster.given_out,
+            nodes,
+            added_chains: Vec::new(),
+        };
+        members.record_added_chains();
+        members
     }
 
     /// Returns the nodes in the text of a cluster file.
@@ -121,6 +133,7 @@ impl Members {
         }
         self.highest_ids = highest(self.highest_ids, other.highest_ids);
         roster::merge((&mut self.nodes, &mut self.forgotten), (&other.nodes, &other.forgotten));
+        self.merge_added_chains(other);
     }
 
     /// Updates the text of a cluster file from this list, and keeps the rest of the text. A node
@@ -203,6 +216,7 @@ impl Members {
         let mut members: Members = toml::from_str(text).map_err(|it| it.message().to_string())?;
         cold::sort_by_key(&mut members.nodes, |node| node.id);
         members.nodes.dedup_by_key(|node| node.id);
+        members.record_added_chains();
         Ok(members)
     }
 

@@ -191,6 +191,37 @@ mod tests {
     }
 
     #[test]
+    fn an_old_file_learns_the_default_of_copies_with_which_a_chain_began() {
+        let text = grown(ONE, [7002, 7003, 7004]);
+        let nodes = Cluster::parse(&text).unwrap().nodes;
+        for forgotten in [&[2][..], &[4], &[2, 3, 4]] {
+            let mut members = Members::of_file(&joined(&text, 2, 7005)).unwrap();
+            forgotten.iter().for_each(|id| members.forget(&nodes[id - 1]));
+            let newest = members.apply(&text).unwrap();
+            let mut received = Members::of_file(&newest).unwrap();
+            received.merge(&Members::parse(&members.to_text()).unwrap());
+            let learned = ClusterFile::parse(received.apply(ONE).unwrap()).unwrap();
+            assert_eq!([1, 2].map(|chain| learned.copies(chain)), [1, 2], "{forgotten:?}");
+        }
+    }
+
+    #[test]
+    fn a_short_chain_does_not_inherit_the_default_of_a_removed_one() {
+        let first = grown(ONE, [7002, 7003, 7004]);
+        let [udp, resp] = ["127.0.0.1:1", "127.0.0.1:2"].map(|it| it.parse().unwrap());
+        let second = Cluster::remove_chain(&first, 2).unwrap();
+        let at = (Path::new("/nowhere"), 5);
+        let second = Cluster::add_chain(&second, vec![Addresses::new(udp, resp)], 1, at).unwrap();
+        let mut members = Members::of_file(&first).unwrap();
+        Cluster::parse(&first).unwrap().nodes_of(2).for_each(|node| members.forget(node));
+        members.merge(&Members::of_file(&second).unwrap());
+        members.merge(&Members::of_file(&first).unwrap());
+        for old in [ONE, &first] {
+            assert_eq!(ClusterFile::parse(members.apply(old).unwrap()).unwrap().copies(2), 1);
+        }
+    }
+
+    #[test]
     fn a_chain_keeps_its_first_view_when_an_older_node_is_forgotten() {
         // Chain 1 has nodes 1, 2 and 9. Chain 2 has 3, 4 and 5, and chain 3 has 6, 7 and 8.
         let text = grown(&grown(&joined(ONE, 1, 7002), [7003, 7004, 7005]), [7006, 7007, 7008]);

@@ -58,10 +58,13 @@ impl Document {
         Ok(())
     }
 
-    /// Sets `default-min-copies`.
-    pub(crate) fn set_default_copies(&mut self, copies: impl IntoIterator<Item = usize>) {
-        let copies = Array::from_iter(copies.into_iter().map(|copies| copies as i64));
-        self.insert(DEFAULT_COPIES, toml_edit::value(copies));
+    /// Writes each chain's `min-copies`. That takes `default-min-copies` if they differ.
+    pub(crate) fn keep_copies(&mut self, copies: &[usize]) {
+        let values = || copies.iter().map(|copies| *copies as i64);
+        match values().next().filter(|first| values().all(|other| other == *first)) {
+            Some(all) => self.insert("min-copies", toml_edit::value(all)),
+            None => self.insert(DEFAULT_COPIES, toml_edit::value(Array::from_iter(values()))),
+        };
     }
 
     /// Removes a chain and all later ones from `default-min-copies`.

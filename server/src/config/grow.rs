@@ -266,14 +266,11 @@ impl ClusterFile {
         let rest = cluster.without(forgotten, is_replaced)?;
         let would_drop = cluster.protocol == Protocol::Chain
             && self.tuning().copies(&rest, forgotten.chain) != copies;
-        let all = || cluster.chains().map(|chain| self.copies(chain));
         self.edit(|document| {
             document.remove_nodes(&[id])?;
             document.set_highest_ids(cluster.highest_to_record(forgotten), cluster.highest().actor);
-            if would_drop && all().all(|other| other == copies) {
-                document.insert("min-copies", toml_edit::value(copies as i64));
-            } else if would_drop {
-                document.set_default_copies(all());
+            if would_drop {
+                document.keep_copies(&Vec::from_iter(cluster.chains().map(|it| self.copies(it))));
             }
             Ok(())
         })

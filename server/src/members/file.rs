@@ -65,11 +65,27 @@ impl ClusterFile {
             together.iter().for_each(|node| document.forget_default_copies(node.chain));
             text = document.to_string();
         }
-        let mut file = self.with_text(text).map_err(said)?;
+        let mut file = self.with_text(text).map_err(said)?.with_copies_of_new_chains(&own, &all)?;
         for node in singly {
             file = file.without_node(node.id)?;
         }
         file.with_entries_of(&all)
+    }
+
+    /// Keeps the default of `min-copies` with which each chain began that `old` had no node of.
+    fn with_copies_of_new_chains(self, old: &Members, all: &Members) -> Result<Self, String> {
+        let copies = |chain: u32| {
+            let is_new = !self.nodes_of(chain).any(|node| old.has(node));
+            let recorded = all.default_copies(chain).filter(|_| is_new);
+            self.copies(chain).max(recorded.unwrap_or(1))
+        };
+        if self.min_copies.is_some() || self.chains().all(|it| copies(it) == self.copies(it)) {
+            return Ok(self);
+        }
+        self.edit(|document| {
+            document.keep_copies(&Vec::from_iter(self.chains().map(copies)));
+            Ok(())
+        })
     }
 
     /// Writes the addresses and stores of a list, where the file says otherwise.

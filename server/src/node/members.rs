@@ -359,9 +359,8 @@ impl Membership {
         let newer = applied.cluster();
         let older = self.cluster();
         let mut compared = comparable(newer);
-        // The same values may now be written in another way. The gateway to another chain may also
-        // keep a lower one, since that chain's members apply their own. And a list alone changes
-        // none: a chain that the file lacks only seems shorter once a first member is forgotten.
+        // The key `min-copies` may change if this node's chain keeps its value. For another chain,
+        // whose members apply their own, only an edit that lowers the value needs a restart.
         let has_same_settings = !is_edited && file.min_copies == state.file.min_copies;
         let is_kept = |(chain, _)| {
             let [old, new] = [&state.applied, &applied].map(|file| file.copies(chain));
