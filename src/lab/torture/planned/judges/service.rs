@@ -21,7 +21,8 @@ const NARROW_MARGIN: Duration = Duration::from_secs(5);
 /// started. The other coordinators have lacked a majority, and retry only every few seconds by now.
 const VOTE_MARGIN: Duration = Duration::from_secs(2);
 
-/// After how long without a majority a coordinator's ballots are up to a second apart, and more.
+/// How long a coordinator must have lacked a majority for [`VOTE_MARGIN`] to apply. It has then
+/// doubled the pause between its ballots to a second or more.
 const BACKS_OFF: Duration = Duration::from_secs(3);
 
 /// How long before and after `HEALTHY` nothing may have changed, for that verdict to be judged.
