@@ -97,8 +97,22 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     if !args.yes {
         confirm(|| groups.iter().all(is_as_shown))?;
     }
-    let to_recover = BTreeSet::from_iter(groups.iter().map(|group| group.chain));
     let mut problems = Vec::new();
+    let recovered = recover_each(&cluster, groups, waits, &mut problems);
+    problems.extend(recovered.err());
+    problems
+        .extend(silent.first().map(|why| format!("not all chains are recovered, because {why}")));
+    if problems.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(problems.join("; ")) }
+}
+
+/// Takes both steps for each group, until one fails. What does not stop that goes to `problems`.
+fn recover_each(
+    cluster: &ClusterFile,
+    groups: Vec<Group<'_>>,
+    waits: bool,
+    problems: &mut Vec<String>,
+) -> Result<(), String> {
+    let to_recover = BTreeSet::from_iter(groups.iter().map(|group| group.chain));
     for group in groups {
         let (chain, lost) = (group.chain, lost(&group));
         let (before, group) = match group.has_majority() {
@@ -110,13 +124,13 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
         };
         say!("the coordinators of {} are {}.", cluster.name_of(chain), group.names());
         problems.extend(leavers::keep(&group));
-        remove_members(&cluster, chain, &lost)?;
+        remove_members(cluster, chain, &lost)?;
         if chain == 1 {
-            problems.extend(leavers::keep_in_other_chains(&cluster, &to_recover)?);
+            problems.extend(leavers::keep_in_other_chains(cluster, &to_recover)?);
         }
         if cluster.protocol == Protocol::Ring
             && let Some(advice) =
-                RingReport::of(&cluster, &status::ask_each(&cluster)?).upgrade_advice()
+                RingReport::of(cluster, &status::ask_each(cluster)?).upgrade_advice()
         {
             say!("warning: {advice}.");
         }
@@ -128,9 +142,7 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
             me = me()
         );
     }
-    problems
-        .extend(silent.first().map(|why| format!("not all chains are recovered, because {why}")));
-    if problems.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(problems.join("; ")) }
+    Ok(())
 }
 
 /// Asks the operator, who may take long, and then checks that what was shown still holds.
