@@ -47,6 +47,8 @@ pub(crate) struct Membership {
     /// Says so if that is more than the node can have.
     pub memory_warning: Option<String>,
     announced: Addresses,
+    /// The `min-copies` with which this node's replica started.
+    first_copies: usize,
     dir: PathBuf,
     pub roster: Roster,
     pub book: AddressBook,
@@ -163,6 +165,7 @@ impl Membership {
             own,
             memory,
             memory_warning,
+            first_copies: tuning.copies(&cluster, node.chain),
             tuning,
             announced,
             dir,
@@ -359,13 +362,17 @@ impl Membership {
         let newer = applied.cluster();
         let older = self.cluster();
         let mut compared = comparable(newer);
-        // The key `min-copies` may change if this node's chain keeps its value. For another chain,
-        // whose members apply their own, only an edit that lowers the value needs a restart.
         let has_same_settings = !is_edited && file.min_copies == state.file.min_copies;
         let is_kept = |(chain, _)| {
             let [old, new] = [&state.applied, &applied].map(|file| file.copies(chain));
-            old == new || (old < new || has_same_settings) && chain != self.own.chain
+            match chain == self.own.chain {
+                // A list can correct the default of a chain that the file lacks.
+                true => old == new || old < new && has_same_settings,
+                // Another chain's members apply their own value.
+                false => old <= new || has_same_settings,
+            }
         };
+        // The same values can be written in several ways, so the key itself is not compared.
         if older.chains().zip(newer.chains()).all(is_kept) {
             compared.min_copies = older.min_copies;
         }
@@ -410,12 +417,19 @@ impl Membership {
     }
 
     /// Adds warnings to `health` about unresolved host names, failures to merge or save the node
-    /// list, and address changes that need a restart.
+    /// list, and changes that need a restart.
     pub fn report(&self, health: &mut NodeHealth) {
         self.report_zones(health);
         let state = self.lock();
         health.warnings.extend(state.resolved.values().filter_map(|found| found.clone().err()));
         health.warnings.extend(state.unlearned.iter().chain(&state.unsaved).cloned());
+        let copies = state.applied.copies(self.own.chain);
+        if copies != self.first_copies {
+            health.warnings.push(format!(
+                "its chain's min-copies is {copies}, but it uses {} until it is restarted",
+                self.first_copies
+            ));
+        }
         if let Some(mut written) = state.known.addresses(self.own.id).cloned() {
             (written.moves, written.zone) = (self.announced.moves, self.announced.zone.clone());
             if written != self.announced {
@@ -488,3 +502,6 @@ pub(super) fn note(kept: &mut Option<String>, why: Option<String>) {
     }
     *kept = why;
 }
+
+#[cfg(test)]
+mod tests;
