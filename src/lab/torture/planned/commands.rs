@@ -68,13 +68,9 @@ pub fn operate(site: &Site<'_>, planned: &plan::Command) -> Result<Option<Comman
     }
     let may_lose = may_lose_writes(site, &command);
     let before = command.is("backup").then(|| site.ledger.entries());
-    let executed =
-        site.ledger.forgive_if(may_lose, || execute(site, &mut command, planned.interruption));
-    // The power can fail just before the command's process starts.
-    if executed.is_err() && !command.span.has_ended() && site.with(host, |it| it.power_cuts > 0) {
+    if !site.ledger.forgive_if(may_lose, || execute(site, &mut command, planned.interruption))? {
         return skip("its host has no power");
     }
-    executed?;
     if let Some(before) = before.filter(|_| command.code == Some(0)) {
         writers::check_backup(site, &command, &before);
     }
@@ -143,12 +139,12 @@ fn abandon_lost_nodes(site: &Site<'_>) -> bool {
     !chains.is_empty()
 }
 
-/// Runs a command's process, and records it.
+/// Runs a command's process, and records it. Returns `false` if the power failed before its start.
 fn execute(
     site: &Site<'_>,
     command: &mut Command,
     interruption: Option<Interruption>,
-) -> Result<(), String> {
+) -> Result<bool, String> {
     let host = command.host;
     let log = Host::MAIN.path(format!("command-{:.6}", site.now().as_secs_f64()));
     let failed = |why| format!("cannot run `{}`: {why}", command.words.join(" "));
@@ -157,7 +153,10 @@ fn execute(
     let mut process = process::Command::new(site.with(host, |it| it.program.clone()));
     let path = host.path(CLUSTER_FILE);
     let old_file = command.is("chains add").then(|| fs::read_to_string(&path).ok()).flatten();
-    let mut child = host.spawn(process.args(&command.words).stdout(output).stderr(errors))?;
+    let mut child = match host.spawn(process.args(&command.words).stdout(output).stderr(errors)) {
+        Err(_) if site.with(host, |it| it.power_cuts > 0) => return Ok(false),
+        spawned => spawned?,
+    };
     site.note(&command.to_string());
     let index = {
         let commands = &mut site.record().commands;
@@ -191,7 +190,7 @@ fn execute(
         None => follow_up(site, command),
     }
     site.record().commands[index] = command.clone();
-    Ok(())
+    Ok(true)
 }
 
 /// Returns whether a `chains add` warns that an earlier chain may have been removed, and one in its
