@@ -16,7 +16,9 @@ pub(crate) use gossip::DIGEST;
 pub(crate) use saved_metadata::{MetadataStore, load as load_metadata, save as save_metadata};
 
 use crate::address::Address;
-use crate::config::{Addresses, Changes, Cluster, ClusterFile, NodeConfig, Tuning, UNRESOLVED};
+use crate::config::{
+    Addresses, Changes, Cluster, ClusterFile, NodeConfig, Protocol, Tuning, UNRESOLVED,
+};
 use crate::members::{Members, UNCONFIRMED};
 use crate::node::observe::Roster;
 use crate::resp::SharedMetadata;
@@ -424,7 +426,7 @@ impl Membership {
         health.warnings.extend(state.resolved.values().filter_map(|found| found.clone().err()));
         health.warnings.extend(state.unlearned.iter().chain(&state.unsaved).cloned());
         let copies = state.applied.copies(self.own.chain);
-        if copies != self.first_copies {
+        if state.applied.protocol == Protocol::Chain && copies != self.first_copies {
             health.warnings.push(format!(
                 "its chain's min-copies is {copies}, but it uses {} until it is restarted",
                 self.first_copies
