@@ -61,7 +61,9 @@ fn views_stop_changing(record: &Record) -> Vec<Option<String>> {
             let has_zone = it.is("move") && it.after("--zone").is_some();
             has_zone && it.span.began < span.ended && !record.is_refused(it)
         };
-        record.earlier_zones.is_some_and(|it| it.overlaps(*span))
+        record.is_ring
+            && record.has_zones
+            && record.earlier_release.is_some_and(|it| it.overlaps(*span))
             && (record.nodes.values().any(is_new) || record.commands.iter().any(moves))
     };
     spans.filter(|it| is_calm(it) && !has_guesses(it)).map(late_views).collect()

@@ -173,8 +173,9 @@ pub struct Report {
 #[derive(Debug, Default)]
 pub struct Record {
     pub is_ring: bool,
-    /// While a ring with zones may have coordinators of an earlier release.
-    pub earlier_zones: Option<Span>,
+    pub has_zones: bool,
+    /// While nodes of an earlier release may run.
+    pub earlier_release: Option<Span>,
     /// When clients were let in, and when the run ended.
     pub opened: Option<Duration>,
     pub ended: Duration,

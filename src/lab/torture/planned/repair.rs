@@ -55,7 +55,7 @@ pub fn repair(site: &Site<'_>) -> Result<(), String> {
         return Ok(());
     }
     let now = site.now();
-    site.record().earlier_zones.iter_mut().for_each(|span| span.ended = now);
+    site.record().earlier_release.iter_mut().for_each(|span| span.ended = now);
     check_agreement(site);
     site.note("all hosts lose their power");
     let hosts = site.running();

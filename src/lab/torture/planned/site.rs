@@ -124,9 +124,9 @@ impl<'a> Site<'a> {
             copy(KEY_FILE, Host::MAIN, host)?;
         }
         let is_ring = plan.protocol == Protocol::Ring;
-        let has_zones = is_ring && plan.arguments.iter().any(|it| it == "--zone");
-        let earlier_zones = (has_zones && plan.is_earlier).then(|| Span::since(Duration::ZERO));
-        let record = Record { is_ring, earlier_zones, ..Record::default() };
+        let has_zones = plan.arguments.iter().any(|it| it == "--zone");
+        let earlier_release = plan.is_earlier.then(|| Span::since(Duration::ZERO));
+        let record = Record { is_ring, has_zones, earlier_release, ..Record::default() };
         let site = Site {
             plan,
             programs,

@@ -133,6 +133,22 @@ fn has_unnoticed_cut(record: &Record, span: Span) -> bool {
     })
 }
 
+/// Returns whether a node has a cut link to another chain, in a cluster that may be below feature
+/// level 4. Only from that level on does it go through another member of that chain.
+fn lacks_route(record: &Record, node: &Node, span: Span) -> bool {
+    let others = record.nodes.values().filter(|it| it.chain != node.chain);
+    let others = Vec::from_iter(others.filter(|it| it.listed.overlaps(span)).map(|it| it.host));
+    let mut cuts = record.faults.iter().filter(|it| it.kind == "cut" && it.span.overlaps(span));
+    record.earlier_release.is_some_and(|it| it.overlaps(span))
+        && cuts.any(|cut| match &cut.target {
+            Target::Links(from, to) if *from == node.host => {
+                to.iter().any(|it| others.contains(it))
+            }
+            Target::Links(from, to) => others.contains(from) && to.contains(&node.host),
+            _ => false,
+        })
+}
+
 /// Returns whether a host's writes may wait for a link that has only just become too narrow for
 /// QUIC. Its short packets still pass, so that nobody notices until the connection times out.
 /// `docs/limits.md` allows that pause. A chain's writes need every member, so all its hosts wait.
@@ -165,8 +181,10 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
         };
         record.faults.iter().any(|fault| fault.span.overlaps(span) && strikes(&fault.target))
     };
-    let stops_chain =
-        has_unnoticed_cut(record, span) || awaits_narrow_link(record, record.nodes[&id].host, span);
+    let node = &record.nodes[&id];
+    let stops_chain = has_unnoticed_cut(record, span)
+        || awaits_narrow_link(record, node.host, span)
+        || lacks_route(record, node, span);
     if awaits_missing_chain(record, span) || !record.is_ring && stops_chain {
         return false;
     }
@@ -297,6 +315,21 @@ mod tests {
         let mut later = narrowed(false, 3, 10);
         later.faults[0].span.began = Duration::from_secs(25);
         assert!(blames(resumes(&later)));
+    }
+
+    #[test]
+    fn only_an_earlier_release_may_wait_for_a_cut_link_to_another_chain() {
+        let mut record = narrowed(false, 1, 10);
+        let span = Span { began: Duration::from_secs(11), ended: Duration::from_secs(16) };
+        let excused =
+            |record: &Record| [1, 2, 3].map(|id| lacks_route(record, &record.nodes[&id], span));
+        record.faults[0].kind = "cut".into();
+        record.earlier_release = Some(Span::since(Duration::ZERO));
+        assert_eq!(excused(&record), [false; 3]);
+        record.nodes.get_mut(&2).unwrap().chain = 2;
+        assert_eq!(excused(&record), [true, true, false]);
+        record.earlier_release = None;
+        assert_eq!(excused(&record), [false; 3]);
     }
 
     #[test]
