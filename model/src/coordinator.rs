@@ -29,8 +29,8 @@
 //!   has promised: so a restart cannot propose two views with one ballot, and needs no counter of
 //!   its own.
 //! - **Refusals are silent.** A proposer that makes no progress begins a higher ballot after a
-//!   random wait, and the other proposers see each attempt, so ballots converge. No message of the
-//!   protocol is retransmitted: a new ballot serves as the retry.
+//!   random wait, and the other proposers see each attempt, so ballots converge. A new ballot serves
+//!   as the retry. Only an `Accept` is retransmitted, once that wait has grown long.
 //! - **An undecided vote is finished.** An acceptor that has voted and hears of no decision for a
 //!   while starts a ballot itself: the proposer may have died between the votes and the
 //!   announcement.
@@ -58,7 +58,8 @@
 //!   proposer asks again. It applies to *each* proposed view: if only the newest counted, no grant
 //!   would end while two proposers each remove a member that the other still hears;
 //! - a sole coordinator is never asked, so it withholds its grants when it proposes to remove a
-//!   member that it still hears, such as one behind a cut link;
+//!   member that it still hears, such as one behind a cut link. So does a proposer whose ballot has
+//!   backed off, once another coordinator has voted;
 //! - a coordinator that starts assumes that it granted every member a lease at that moment;
 //! - a coordinator that is behind grants nothing to a member that knows a newer view. While
 //!   catching up it may install a view without that member, and would then forget the grant.

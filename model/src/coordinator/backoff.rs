@@ -3,8 +3,19 @@
 //! A ballot takes two round trips and four disk syncs. If that exceeded the retry timeout, every
 //! ballot would be preempted by the next, and no view would ever be decided. So the timeout grows
 //! with the round number, which restarts in each epoch.
+//!
+//! It also grows while no majority runs. When that returns, a heartbeat or report starts a ballot
+//! soon, but an acceptor that has just started votes only once its lease grants have expired. So
+//! the proposer repeats its `Accept`, which preempts nothing, and does not wait for its next ballot.
+//!
+//! A `Prepare` is not repeated. Its promise could overtake the first heartbeat from the same node,
+//! and the proposer would remove the member that has just returned.
 
-use super::Timeouts;
+use super::msg::Accept;
+use super::{Coordinator, Key, Msg, Proposal, Row, StateOf, Timeouts, View};
+use crate::mechanism::Mechanisms;
+use crate::store::Store;
+use stateright::actor::{Id, Out};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -34,11 +45,80 @@ impl Timeouts {
     }
 }
 
+impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
+    /// Sends the `Accept` of a ballot that has backed off to those that have not voted for it.
+    /// Members' heartbeats set the pace.
+    pub(super) fn repeat_accept(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
+        let Some(Proposal { ballot, view: Some(view), votes, .. }) = &state.proposal else {
+            return;
+        };
+        if ballot.round <= PROMPT_ROUNDS || state.promised != Some(*ballot) {
+            return;
+        }
+        // Otherwise this coordinator's own grants would end only when a voter begins a ballot.
+        if !votes.is_empty() {
+            state.withheld.insert(view.clone());
+        }
+        let lacks_vote = |other: &&Id| **other != id && !votes.contains(other);
+        let accept = Msg::Accept(Accept { ballot: *ballot, view: view.clone() });
+        out.broadcast(state.decided.coordinators().iter().filter(lacks_vote), &accept);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::coordinator::Timer;
+    use crate::chain::View as Chain;
+    use crate::coordinator::msg::{Accepted, Promise};
     use crate::coordinator::tests::*;
+    use crate::coordinator::{MsgOf, Timer};
+
+    /// Returns a coordinator whose ballots to remove the tail were unanswered up to this round.
+    fn alone_until(round: u32) -> One {
+        let mut this = coordinator(0, &ALL);
+        this.fires(suspect(TAIL));
+        while known(&this).promised < Some(ballot(round, 0)) {
+            this.fires(Timer::Drive);
+        }
+        this
+    }
+
+    /// Delivers the head's heartbeat `n`, and returns what is sent to coordinators.
+    fn repeats(this: &mut One, n: u64) -> Vec<(usize, MsgOf<Chain>)> {
+        this.hears(HEAD, heartbeat(n, 1)).into_iter().filter(|(to, _)| *to != HEAD).collect()
+    }
+
+    fn promise(round: u32) -> MsgOf<Chain> {
+        Msg::Promise(Promise { epoch: 2, ballot: ballot(round, 0), accepted: None })
+    }
+
+    #[test]
+    fn only_the_accept_of_a_current_ballot_that_has_backed_off_is_repeated() {
+        let mut this = alone_until(8);
+        this.hears(1, promise(8));
+        assert_eq!(repeats(&mut this, 1), []);
+        let mut this = alone_until(9);
+        assert_eq!(repeats(&mut this, 1), []);
+        this.hears(1, promise(9));
+        assert_eq!(repeats(&mut this, 2).len(), 2);
+        this.hears(1, prepare(ballot(10, 1), view(1, &ALL)));
+        assert_eq!(repeats(&mut this, 3), []);
+    }
+
+    #[test]
+    fn a_ballot_that_has_backed_off_removes_a_live_member_without_a_further_one() {
+        let mut this = alone_until(9);
+        this.hears(1, promise(9));
+        let removal = known(&this).proposal.clone().unwrap().view.unwrap();
+        let asked = accept(ballot(9, 0), removal.clone());
+        assert_eq!(repeats(&mut this, 1), to_others(asked.clone()));
+        assert!(grants(&mut this, TAIL, 1), "nobody has voted");
+        this.hears(1, Msg::Accepted(Accepted { epoch: 2, ballot: ballot(9, 0) }));
+        assert_eq!(repeats(&mut this, 2), [(2, asked)]);
+        assert!(!grants(&mut this, TAIL, 2));
+        this.fires(expire(TAIL));
+        assert_eq!(known(&this).decided, removal);
+    }
 
     #[test]
     fn the_wait_doubles_every_four_rounds_after_the_eighth_and_is_bounded() {

@@ -55,6 +55,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         if was_silent && self.desired_view(state).is_some() || was_suspected && is_open {
             out.set_timer(Timer::Drive, self.timeouts.drive.clone());
         }
+        self.repeat_accept(id, state, out);
         out.set_timer(
             Timer::Suspect(src),
             self.suspect(&state.decided, id, src, state.doubt.level),
