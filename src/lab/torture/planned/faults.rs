@@ -2,8 +2,9 @@
 
 use super::files;
 use super::hosts::{Host, control};
+use super::monitor::PATIENCE;
 use super::plan::{Control, Fault, Maintenance};
-use super::record::{self, Command, MTU_BELOW_QUIC, Span, Target};
+use super::record::{self, Command, LONG_DELAY, MTU_BELOW_QUIC, Span, Target};
 use super::site::Site;
 use crate::cli::common::file::CLUSTER_FILE;
 use std::fs::{self, File};
@@ -36,7 +37,11 @@ pub fn inject(
             let arrow = if *is_one_way { ">" } else { "" };
             let links = Vec::from_iter(to.iter().map(|to| format!("{from} {arrow} {to}")));
             let target = Target::Links(*from, to.clone());
-            let kind = if words.is_too_narrow_for_quic() { MTU_BELOW_QUIC } else { kind };
+            let kind = match words.delay().map(|it| if *is_one_way { it } else { 2 * it }) {
+                Some(round_trip) if round_trip >= PATIENCE.mul_f32(0.9) => LONG_DELAY,
+                _ if words.is_too_narrow_for_quic() => MTU_BELOW_QUIC,
+                _ => kind,
+            };
             record(site, kind, target, || simulate(site, words, &links, wait))
         }
         Fault::Host(host, words) => {

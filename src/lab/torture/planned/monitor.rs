@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// The pause between two looks at a node, and how long it may take to answer.
 pub const LOOK: Duration = Duration::from_millis(400);
-const PATIENCE: Duration = Duration::from_secs(1);
+pub const PATIENCE: Duration = Duration::from_secs(1);
 
 /// The starts of keys that plans move.
 pub const PREFIXES: [&str; 6] =

@@ -160,6 +160,12 @@ impl Control {
         let [name, mtu] = &self.begin;
         name == "mtu" && mtu.parse().is_ok_and(|mtu: i64| mtu < QUIC_PACKET + HEADERS)
     }
+
+    /// Returns the delay that it gives a link.
+    pub fn delay(&self) -> Option<Duration> {
+        let [name, time] = &self.begin;
+        duration(time).ok().filter(|_| name == "delay")
+    }
 }
 
 /// What an operator does to a machine.

@@ -106,9 +106,12 @@ pub enum Target {
 /// The kind of a fault that gives links an MTU which QUIC's packets exceed.
 pub const MTU_BELOW_QUIC: &str = "mtu-below-quic";
 
+/// The kind of a fault that makes a round trip take about as long as the monitor waits, or longer.
+pub const LONG_DELAY: &str = "long-delay";
+
 #[derive(Clone, Debug)]
 pub struct Fault {
-    /// The first word of its line, or [`MTU_BELOW_QUIC`].
+    /// The first word of its line, [`MTU_BELOW_QUIC`] or [`LONG_DELAY`].
     pub kind: String,
     pub target: Target,
     pub span: Span,

@@ -2,7 +2,7 @@
 
 use crate::lab::torture::planned::hosts::Host;
 use crate::lab::torture::planned::record::{
-    Command, MTU_BELOW_QUIC, Node, Record, Span, Target, View,
+    Command, LONG_DELAY, MTU_BELOW_QUIC, Node, Record, Span, Target, View,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,19 +17,12 @@ const CUT_MARGIN: Duration = Duration::from_secs(2);
 /// How much longer it may take after a link has become too narrow for QUIC.
 const NARROW_MARGIN: Duration = Duration::from_secs(5);
 
-/// How much longer it may take if a member has to be removed with the vote of a node that has just
-/// started. The other coordinators have lacked a majority, and retry only every few seconds by now.
-const VOTE_MARGIN: Duration = Duration::from_secs(2);
-
-/// How long a coordinator must have lacked a majority for [`VOTE_MARGIN`] to apply. It has then
-/// doubled the pause between its ballots to a second or more.
-const BACKS_OFF: Duration = Duration::from_secs(3);
-
 /// How long before and after `HEALTHY` nothing may have changed, for that verdict to be judged.
 pub const STEADY: Duration = Duration::from_secs(3);
 
 /// The faults under which a healthy node may answer too late for the monitor.
-const SLOW: [&str; 7] = ["delay", "loss", "rate", "reorder", "slow", "stalls", "sync-time"];
+const SLOW: [&str; 8] =
+    ["delay", LONG_DELAY, "loss", "rate", "reorder", "slow", "stalls", "sync-time"];
 
 /// Checks that a node serves within [`RESUME`] whenever it belongs to a quorum: sound nodes that
 /// all reach each other, and have a majority of the coordinators and enough members of each chain.
@@ -60,7 +53,8 @@ pub fn resumes(record: &Record) -> Vec<Option<String>> {
 /// there is no fault but delays.
 pub fn hot_key_writers_take_turns(record: &Record) -> Vec<Option<String>> {
     let is_calm = |span: &Span| {
-        record.faults.iter().all(|fault| fault.kind == "delay" || !fault.span.overlaps(*span))
+        let mut faults = record.faults.iter().filter(|fault| fault.span.overlaps(*span));
+        faults.all(|fault| ["delay", LONG_DELAY].contains(&&*fault.kind))
     };
     let calm = spans_until(record, record.plan_ended.unwrap_or_default()).filter(is_calm);
     let calm = Vec::from_iter(calm);
@@ -149,6 +143,17 @@ fn lacks_route(record: &Record, node: &Node, span: Span) -> bool {
         })
 }
 
+/// Returns whether a host has one link that is so slow that its writes can take longer than the
+/// monitor waits. Nobody is removed for that, since heartbeats still arrive.
+fn has_long_link(record: &Record, host: Host, span: Span) -> bool {
+    let mut long =
+        record.faults.iter().filter(|it| it.kind == LONG_DELAY && it.span.overlaps(span));
+    long.any(|fault| match &fault.target {
+        Target::Links(from, to) => to.len() == 1 && [*from, to[0]].contains(&host),
+        _ => false,
+    })
+}
+
 /// Returns whether a host's writes may wait for a link that has only just become too narrow for
 /// QUIC. Its short packets still pass, so that nobody notices until the connection times out.
 /// `docs/limits.md` allows that pause. A chain's writes need every member, so all its hosts wait.
@@ -159,17 +164,6 @@ fn awaits_narrow_link(record: &Record, host: Host, span: Span) -> bool {
     recent.any(|fault| match &fault.target {
         Target::Links(from, to) => !record.is_ring || *from == host || to.contains(&host),
         _ => false,
-    })
-}
-
-/// Returns whether a coordinator has just returned to another, which has backed off meanwhile.
-fn meets_backoff(record: &Record, view: &View, id: u32, span: Span) -> bool {
-    let processes = |id: &u32| record.nodes.get(id).into_iter().flat_map(|node| &node.processes);
-    processes(&id).zip(processes(&id).skip(1)).any(|(before, after)| {
-        let absence = Span { began: after.began.saturating_sub(BACKS_OFF), ended: after.began };
-        (after.began..after.began + VOTE_MARGIN).contains(&span.began)
-            && before.ended <= absence.began
-            && view.coordinators.iter().flat_map(processes).any(|other| other.covers(absence))
     })
 }
 
@@ -184,6 +178,7 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
     let node = &record.nodes[&id];
     let stops_chain = has_unnoticed_cut(record, span)
         || awaits_narrow_link(record, node.host, span)
+        || has_long_link(record, node.host, span)
         || lacks_route(record, node, span);
     if awaits_missing_chain(record, span) || !record.is_ring && stops_chain {
         return false;
@@ -196,10 +191,7 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
     let is_quorum = |nodes: &[(u32, Host)]| {
         let has = |node: &&u32| nodes.iter().any(|(id, _)| id == *node);
         let suffices = |view: &&View| {
-            let needs_ballot = !record.is_ring && !view.members.iter().all(|member| has(&member));
-            let is_late = |node: u32| needs_ballot && meets_backoff(record, view, node, span);
-            let votes = |node: &&u32| has(node) && !is_late(**node);
-            2 * view.coordinators.iter().filter(votes).count() > view.coordinators.len()
+            2 * view.coordinators.iter().filter(has).count() > view.coordinators.len()
                 && view.members.iter().filter(has).count() >= view.needed
         };
         has(&&id)
@@ -318,6 +310,17 @@ mod tests {
     }
 
     #[test]
+    fn only_the_ends_of_a_link_with_a_long_delay_need_not_serve() {
+        let is_blamed = |paused, kind: &str| {
+            let mut record = narrowed(false, paused, 10);
+            record.faults[0].kind = kind.into();
+            blames(resumes(&record))
+        };
+        assert_eq!([1, 2, 3].map(|id| is_blamed(id, LONG_DELAY)), [false, false, true]);
+        assert!(is_blamed(1, "delay"));
+    }
+
+    #[test]
     fn only_an_earlier_release_may_wait_for_a_cut_link_to_another_chain() {
         let mut record = narrowed(false, 1, 10);
         let span = Span { began: Duration::from_secs(11), ended: Duration::from_secs(16) };
@@ -330,24 +333,6 @@ mod tests {
         assert_eq!(excused(&record), [true, true, false]);
         record.earlier_release = None;
         assert_eq!(excused(&record), [false; 3]);
-    }
-
-    #[test]
-    fn a_removal_may_take_seven_seconds_from_the_start_of_a_node_that_has_to_vote() {
-        let restarted = |pause, stop, is_first_down| {
-            let mut record = narrowed(false, 2, pause);
-            let before = Span { began: Duration::ZERO, ended: Duration::from_secs(stop) };
-            let after = Span::since(Duration::from_secs(10));
-            record.faults.clear();
-            record.nodes.get_mut(&3).unwrap().processes = vec![before, after];
-            record.nodes.get_mut(&1).unwrap().processes =
-                if is_first_down { vec![before] } else { vec![before, after] };
-            blames(resumes(&record))
-        };
-        assert!(!restarted(7, 1, true));
-        assert!(restarted(8, 1, true));
-        assert!(restarted(7, 1, false), "nobody has to be removed");
-        assert!(restarted(7, 9, true), "nobody has backed off");
     }
 
     #[test]
