@@ -32,6 +32,8 @@ pub struct Group {
     pub unsteady: BTreeSet<Id>,
     /// Whether the node's own replica has stored an order to leave.
     pub is_leaving: bool,
+    /// Whether a member with that order goes on serving, as a ring's does. A chain's has no lease.
+    pub serves_while_leaving: bool,
 }
 
 /// What a node tells the actors of its chain or ring.
@@ -62,6 +64,15 @@ impl Group {
     fn is_fit(&self, node: &Id) -> bool {
         !self.silent.contains(node)
             && (self.members.contains(node) || self.coordinators.contains(node))
+    }
+
+    /// Returns whether the node `own` keeps its chain from serving with its order to leave. Silent
+    /// members count as running: a node that is cut off may have been removed without knowing it.
+    fn is_held_up_by(&self, own: Id) -> bool {
+        self.is_leaving
+            && !self.serves_while_leaving
+            && self.members.contains(&own)
+            && self.members.len() <= self.least
     }
 
     /// Adds, removes or replaces one coordinator. Silent ones go first, and `last` goes last.
@@ -135,6 +146,10 @@ impl Operations {
         let all = Vec::from_iter(self.running.iter().filter(|it| it.chain == group.chain));
         for operation in &all {
             Turn { own, group, operation, all: &all, may_finish, next: &mut next }.take();
+        }
+        // An order has no operation if an earlier release gave it, or `recover` has dropped that.
+        if group.is_held_up_by(own) && !all.iter().any(|it| it.goal == Goal::Leave(own)) {
+            next.orders.push(Order::Belong(true));
         }
         next
     }

@@ -21,6 +21,7 @@ const ROUNDS: usize = 16;
 
 const LEFT: &str = "a node whose leave is done is no member and no coordinator";
 const NO_REQUEST: &str = "a node whose leave is refused has no order to leave";
+const SERVES: &str = "no member is left with an order to leave";
 const QUIET: &str = "the coordinators change only while an operation runs";
 const SEATED: &str = "the last choice of coordinators takes effect";
 const ONE_OUTCOME: &str = "each operation ends once, and all end";
@@ -29,12 +30,13 @@ pub(super) fn system() -> System {
     System::new(
         "operations-members",
         "4 members, 1 or 3 coordinators; 2 or 3 of `leave`, `join --id` and `coordinators` at \
-         once; 1 node has an old version or view, or is suspected",
+         once, 1 `leave` without an operation; 1 node has an old version or view, or is suspected",
         |lacks| Changes { lacks },
         &[
             ("coordinators are changed before that is agreed", Rule::AgreesFirst, QUIET),
             ("an operation ends before its last change", Rule::AwaitsChange, QUIET),
             ("a refused operation is not withdrawn", Rule::Withdraws, NO_REQUEST),
+            ("an order without an operation is not withdrawn", Rule::WithdrawsAlone, SERVES),
         ],
     )
 }
@@ -44,21 +46,25 @@ enum Rule {
     AgreesFirst,
     AwaitsChange,
     Withdraws,
+    WithdrawsAlone,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Command {
     Leave(usize),
+    /// An order to leave that has no operation.
+    Tell(usize),
     Stay(usize),
     Seat(&'static [usize]),
 }
 
 /// The first coordinators, the number of members that must stay, and the commands.
-const CASES: [(&[usize], usize, &[Command]); 6] = [
+const CASES: [(&[usize], usize, &[Command]); 7] = [
     (&[0, 1, 2], 3, &[Command::Leave(0), Command::Leave(1)]),
     (&[0, 1, 2], 2, &[Command::Leave(0), Command::Leave(1)]),
     (&[0], 2, &[Command::Leave(0), Command::Leave(1), Command::Leave(2)]),
     (&[0], 3, &[Command::Leave(0), Command::Stay(0)]),
+    (&[0], 3, &[Command::Leave(0), Command::Tell(1)]),
     (&[0], 3, &[Command::Leave(1), Command::Seat(&[1])]),
     (&[0], 3, &[Command::Seat(&[1, 2, 3]), Command::Seat(&[0])]),
 ];
@@ -136,11 +142,17 @@ impl World {
             silent: BTreeSet::new(),
             unsteady: BTreeSet::new(),
             is_leaving: self.told[node],
+            serves_while_leaving: false,
         }
     }
 
     fn begin(&mut self, index: usize) {
+        self.begun.push(index);
         let (at, goal) = match self.commands()[index] {
+            Command::Tell(node) => {
+                self.told[node] = true;
+                return;
+            }
             Command::Leave(node) => (node, Goal::Leave(node.into())),
             Command::Stay(node) => (node, Goal::Stay(node.into())),
             Command::Seat(nodes) => {
@@ -149,14 +161,15 @@ impl World {
         };
         let operation = Operation { id: index as u64, chain: 2, goal, stage: Stage::Begun };
         self.operations.apply(&Update::Begin(operation, self.group(at).basis()), &BTreeSet::new());
-        self.begun.push(index);
     }
 
     fn round(&mut self, node: usize, lacks: Option<Rule>) {
         let lag = self.lag.as_ref().filter(|lag| lag.node == node);
         let known = lag.and_then(|lag| lag.operations.as_ref()).unwrap_or(&self.operations);
         let is_heeded = *known == self.operations;
-        let next = known.next_steps(node.into(), &self.group(node), &[]);
+        let serves_while_leaving = lacks == Some(Rule::WithdrawsAlone);
+        let group = Group { serves_while_leaving, ..self.group(node) };
+        let next = known.next_steps(node.into(), &group, &[]);
         for order in next.orders {
             match order {
                 Order::Belong(is_wanted) => self.told[node] = !is_wanted,
@@ -234,17 +247,24 @@ impl World {
         self.requested.clear();
     }
 
-    /// Returns whether all operations end once every node has caught up.
-    fn settles(mut self, lacks: Option<Rule>) -> bool {
-        self.lag = None;
+    /// Returns the state after every node has caught up, and has taken its next steps.
+    fn settled(&self, lacks: Option<Rule>) -> World {
+        let mut world = World { lag: None, ..self.clone() };
         for _ in 0..ROUNDS {
-            if self.operations.running.is_empty() {
-                return self.operations.ended.len() == self.begun.len();
+            let before = world.clone();
+            (0..NODES).for_each(|node| world.round(node, lacks));
+            world.decisions().into_iter().take(1).for_each(|action| world.take(action, lacks));
+            if world == before {
+                break;
             }
-            (0..NODES).for_each(|node| self.round(node, lacks));
-            self.decisions().into_iter().take(1).for_each(|action| self.take(action, lacks));
         }
-        false
+        world
+    }
+
+    fn has_ended_each_operation(&self) -> bool {
+        let is_operation = |index: &&usize| !matches!(self.commands()[**index], Command::Tell(_));
+        self.operations.running.is_empty()
+            && self.operations.ended.len() == self.begun.iter().filter(is_operation).count()
     }
 
     /// Lists the commands that have this outcome, unless a later one has asked for the opposite.
@@ -323,7 +343,13 @@ impl Model for Changes {
                     _ => true,
                 })
             }),
-            Claim::always(ONE_OUTCOME, |model, world| world.clone().settles(model.lacks)),
+            Claim::always(ONE_OUTCOME, |model, world| {
+                world.settled(model.lacks).has_ended_each_operation()
+            }),
+            Claim::always(SERVES, |model, world| {
+                let World { view, told, .. } = world.settled(model.lacks);
+                view.members.iter().all(|member| !told[usize::from(*member)])
+            }),
             Claim::sometimes("a leave is refused", |_, it| !it.ended(Outcome::Needed).is_empty()),
             Claim::sometimes("a node that leaves gets no role", |_, world| {
                 !world.ended(Outcome::Unfit(1.into())).is_empty()

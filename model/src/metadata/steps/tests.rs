@@ -52,6 +52,25 @@ fn next(operations: &Operations, group: &Group) -> String {
 }
 
 #[test]
+fn an_order_without_an_operation_is_withdrawn_if_it_holds_up_a_chain() {
+    let (two, three) = (|| group(&[1, 2], &[2]), || group(&[1, 2, 3], &[2]));
+    let withdraw = "Belong(true)";
+    for (group, expected) in [
+        (told(two()), withdraw),
+        (two(), ""),
+        (told(three()), ""),
+        (told(silent(&[2, 3], three())), ""),
+        (told(group(&[2], &[2])), ""),
+        (Group { serves_while_leaving: true, ..told(two()) }, ""),
+    ] {
+        assert_eq!(next(&Operations::default(), &group), expected, "{group:?}");
+    }
+    let of = |node| running(&[leave(node)], (0, Stage::Told));
+    assert_eq!(next(&of(2), &told(two())), withdraw);
+    assert_eq!(next(&of(1), &told(two())), "Enter(Withdrawing)");
+}
+
+#[test]
 fn a_node_is_told_to_leave_only_if_enough_others_run_and_stay() {
     let four = || group(&[1, 2, 3, 4], &[2]);
     let (tell, refuse) = ("Belong(false)", "Enter(Withdrawing)");

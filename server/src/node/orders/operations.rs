@@ -1,5 +1,6 @@
 //! Connects the cluster's operations on members and coordinators with this node's actors.
 
+use crate::config::Protocol;
 use crate::node::context::{Context, Operate};
 use crate::node::protocol::Role;
 use crate::resp::MembershipRequest;
@@ -42,6 +43,7 @@ impl<P: Operate> Context<P> {
                 silent,
                 unsteady: BTreeSet::new(),
                 is_leaving,
+                serves_while_leaving: cluster.protocol == Protocol::Ring,
             })
         })
     }
