@@ -29,8 +29,8 @@
 //!   has promised: so a restart cannot propose two views with one ballot, and needs no counter of
 //!   its own.
 //! - **Refusals are silent.** A proposer that makes no progress begins a higher ballot after a
-//!   random wait, and the other proposers see each attempt, so ballots converge. A new ballot serves
-//!   as the retry. Only an `Accept` is retransmitted, once that wait has grown long.
+//!   random wait, and the other proposers see each attempt, so ballots converge. A new ballot
+//!   serves as the retry. Only an `Accept` is retransmitted, once that wait has grown long.
 //! - **An undecided vote is finished.** An acceptor that has voted and hears of no decision for a
 //!   while starts a ballot itself: the proposer may have died between the votes and the
 //!   announcement.

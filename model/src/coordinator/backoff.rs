@@ -6,7 +6,7 @@
 //!
 //! It also grows while no majority runs. When that returns, a heartbeat or report starts a ballot
 //! soon, but an acceptor that has just started votes only once its lease grants have expired. So
-//! the proposer repeats its `Accept`, which preempts nothing, and does not wait for its next ballot.
+//! the proposer repeats its `Accept`, which preempts nothing, instead of waiting for a new ballot.
 //!
 //! A `Prepare` is not repeated. Its promise could overtake the first heartbeat from the same node,
 //! and the proposer would remove the member that has just returned.
