@@ -83,6 +83,12 @@ fn ask_for_report(site: &Site<'_>, connection: &mut Connection) -> Option<()> {
         let View { epoch, members, coordinators, .. } = &newest;
         site.note(&format!("chain {chain} has view {epoch}: {members:?}, by {coordinators:?}"));
         record.views.entry(chain).or_default().push((site.now(), newest));
+    } else if let Some((_, known)) = record.views.get_mut(&chain).and_then(|all| all.last_mut())
+        && known.epoch == newest.epoch
+        && known.members.contains(&0)
+    {
+        // A node of a new chain may have been installed after another had reported this view.
+        *known = newest;
     }
     let chains = status["gateways"].as_array().map_or(1, Vec::len);
     record.first_chain_reports.extend((chain == 1).then(|| site.now()));
