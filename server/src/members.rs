@@ -216,6 +216,7 @@ impl Members {
         let mut members: Members = toml::from_str(text).map_err(|it| it.message().to_string())?;
         cold::sort_by_key(&mut members.nodes, |node| node.id);
         members.nodes.dedup_by_key(|node| node.id);
+        members.order_added_chains();
         members.record_added_chains();
         Ok(members)
     }

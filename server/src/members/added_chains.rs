@@ -31,6 +31,13 @@ impl Members {
         }
     }
 
+    /// Sorts the records of a list that was read, and keeps one for each chain.
+    pub(super) fn order_added_chains(&mut self) {
+        for chain in std::mem::take(&mut self.added_chains) {
+            self.record(chain);
+        }
+    }
+
     /// Takes the records of a list whose nodes have been merged into this one. A chain is left out
     /// if its node was, because that has the number of another node.
     pub(super) fn merge_added_chains(&mut self, other: &Members) {

@@ -97,3 +97,19 @@ fn two_nodes_of_one_number_and_other_clusters_stay_apart() {
     let foreign = of(&one.replace("cluster = 7", "cluster = 8"));
     assert_eq!(foreign.apply(&file(&[])).unwrap(), file(&[]));
 }
+
+#[test]
+fn records_of_added_chains_are_read_in_any_order() {
+    let read = |records: &[(u32, u32)]| {
+        let mut text = of(&file(&[])).to_text();
+        for (id, size) in records {
+            text += &format!(
+                "[[added-chain]]\nid = {id}\nlast-replica = {id}0\nfirst-members = {size}\n"
+            );
+        }
+        Members::parse(&text).unwrap()
+    };
+    let members = read(&[(3, 1), (2, 1), (3, 3)]);
+    assert_eq!(members, read(&[(2, 1), (3, 3)]));
+    assert_eq!([2, 3].map(|chain| members.default_copies(chain)), [Some(1), Some(2)]);
+}
