@@ -215,6 +215,8 @@ fn a_node_that_leaves_a_chain_hands_its_role_on_and_stays_out() {
     fails(&cluster, "leave 3", "fewer running members than min-copies (2)");
     succeeds(&cluster, "join --id 1", "will be a member");
     until_healthy(&cluster, "3 of 3 copies, 1 of 1 coordinator");
+    let log = std::fs::read_to_string(cluster.log_file(0)).unwrap();
+    assert_eq!(log.matches("this node's `leave` is cancelled").count(), 1, "{log}");
 }
 
 #[test]

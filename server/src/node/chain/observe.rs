@@ -249,6 +249,9 @@ impl Observe for ChainProtocol {
                     status.received = replica.last();
                     status.keys = replica.keys;
                     status.lease = replica.lease.is_live();
+                    if status.is_leaving && !replica.is_leaving() {
+                        info!("this node's `leave` is cancelled");
+                    }
                     // `is_leaving` reads the store, which a member with a lease can skip.
                     status.is_leaving = !status.lease && replica.is_leaving();
                     status.note_disk(replica.has_slow_disk(step.id));

@@ -70,8 +70,8 @@ const LEAVE: Command = Command {
     name: "LEAVE",
     arity: 2,
     flags: ADMIN,
-    summary: "Removes this node from its chain or the ring. `chainring leave` also hands its role \
-              as a coordinator on.",
+    summary: "Removes this node from its chain or the ring. It stays if its chain turns out to \
+              have no member to spare. `chainring leave` also hands its role as a coordinator on.",
     run: |call| order(call, MembershipRequest::Belong(false)),
     ..ROW
 };
