@@ -86,9 +86,10 @@ fn ask_for_report(site: &Site<'_>, connection: &mut Connection) -> Option<()> {
     } else if let Some((_, known)) = record.views.get_mut(&chain).and_then(|all| all.last_mut())
         && known.epoch == newest.epoch
         && known.members.contains(&0)
+        && newest.members.is_superset(&(&known.members - &[0].into()))
     {
         // A node of a new chain may have been installed after another had reported this view.
-        *known = newest;
+        *known = View { needed: known.needed, ..newest };
     }
     let chains = status["gateways"].as_array().map_or(1, Vec::len);
     record.first_chain_reports.extend((chain == 1).then(|| site.now()));
