@@ -226,9 +226,30 @@ fn with_port(
         (0, None) => {
             let ip = address.resolve().map_err(|error| error.to_string())?[0].ip();
             let free = somewhere(|port| bind(SocketAddr::new(ip, port)));
-            free.map_err(|error| format!("there is no free port: {error}"))?.port()
+            let explain = |error: io::Error| match error.kind() {
+                io::ErrorKind::AddrNotAvailable => format!(
+                    "{ip} is not an address of this machine, so no free port can be found there: \
+                     give --udp and --resp with their ports, or run the command on that machine"
+                ),
+                _ => format!("there is no free port: {error}"),
+            };
+            free.map_err(explain)?.port()
         }
         (port, _) => port,
     };
     Ok(address.with_port(port))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_of_another_machine_needs_its_port() {
+        let elsewhere = |_| Err(io::ErrorKind::AddrNotAvailable.into());
+        let at = |port| Address::from(SocketAddr::from(([192, 0, 2, 1], port)));
+        assert_eq!(with_port(at(7000), None, elsewhere), Ok(at(7000)));
+        let why = with_port(at(0), None, elsewhere).unwrap_err();
+        assert!(why.starts_with("192.0.2.1 is not an address of this machine"), "{why}");
+    }
 }
