@@ -84,6 +84,8 @@ struct State {
     /// list.
     unlearned: Option<String>,
     unsaved: Option<String>,
+    /// The warning that a peer gives one of this list's numbers to another node.
+    conflict: Option<String>,
     /// Whether this node's store is confirmed to be its first, rather than a replacement for lost
     /// data.
     is_confirmed: bool,
@@ -129,6 +131,7 @@ impl Membership {
             resolved: BTreeMap::new(),
             unlearned: None,
             unsaved: None,
+            conflict: None,
             is_confirmed: !(cluster.sealed && dir.join(UNCONFIRMED).exists()),
             has_other_chains: false,
             has_other_users: false,
@@ -424,7 +427,8 @@ impl Membership {
         self.report_zones(health);
         let state = self.lock();
         health.warnings.extend(state.resolved.values().filter_map(|found| found.clone().err()));
-        health.warnings.extend(state.unlearned.iter().chain(&state.unsaved).cloned());
+        let noted = [&state.conflict, &state.unlearned, &state.unsaved];
+        health.warnings.extend(noted.into_iter().flatten().cloned());
         let copies = state.applied.copies(self.own.chain);
         if state.applied.protocol == Protocol::Chain && copies != self.first_copies {
             health.warnings.push(format!(

@@ -79,17 +79,44 @@ pub(super) async fn ask(members: Arc<Membership>, transport: Arc<OnceLock<Transp
                 });
             }
         }
+        let mut conflicts = Vec::new();
+        let mut failures = Vec::new();
         while let Some(asked) = asking.join_next().await {
             let Ok(Some((id, peer, digests, remote))) = asked else { continue };
             members.note_record(id, peer, remote.members());
-            exchanged.extend(digests.map(|digests| (peer, digests)));
+            match describe_conflict(&known, remote.members()) {
+                // This peer is asked again, so that the warning lasts as long as its cause.
+                Some(conflict) => conflicts.push(conflict),
+                None => exchanged.extend(digests.map(|digests| (peer, digests))),
+            }
             if let Err(why) = members.learn(remote.members()) {
-                let why = format!("it cannot take the members that {peer} knows: {why}");
-                note(&mut members.lock().unlearned, Some(why));
+                failures.push(format!("it cannot take the members that {peer} knows: {why}"));
             }
         }
+        // Each round picks the same warning, which is therefore logged only once. If this node's
+        // list has changed meanwhile, the next round tries again.
+        if let Some(why) = failures.into_iter().min().filter(|_| members.digest() == own) {
+            note(&mut members.lock().unlearned, Some(why));
+        }
+        note(&mut members.lock().conflict, conflicts.into_iter().min());
         members.save().await;
     }
+}
+
+/// Returns a warning if two lists give one number to different nodes, which no merge resolves.
+fn describe_conflict(own: &Members, other: &Members) -> Option<String> {
+    let id = own.conflict(other)?;
+    let entry = |list: &Members| {
+        let replica = list.config(id)?.replica;
+        Some(format!("the one at {} (replica {replica})", list.addresses(id)?.udp))
+    };
+    Some(format!(
+        "two different nodes have the number {id}: it lists {}, and a peer {}. Keep the one that \
+         is a member, if either is, and stop the other. Copy the kept node's cluster file to each \
+         node that lists the other, and restart those nodes one at a time",
+        entry(own)?,
+        entry(other)?
+    ))
 }
 
 fn digest(greeting: &[u8]) -> Option<String> {

@@ -153,16 +153,22 @@ fn restart_where_needed(site: &Site<'_>) -> Result<(), String> {
         return Ok(());
     }
     for host in site.running() {
-        site.note(&format!("the node on {host} is restarted"));
-        faults::upgrade(site, host)?;
-        let since = Span::since(site.now());
-        let id = site.with(host, |it| it.node.as_ref().map_or(0, |node| node.id));
-        while site.now() < since.began + RESTART && !site.record().has_served(id, since) {
-            thread::sleep(LOOK);
-        }
+        restart(site, host)?;
     }
     for host in Host::all() {
         site.with(host, |it| it.program = site.programs.current.clone());
+    }
+    Ok(())
+}
+
+/// Restarts a node with the current program, and gives it time to serve again.
+fn restart(site: &Site<'_>, host: Host) -> Result<(), String> {
+    site.note(&format!("the node on {host} is restarted"));
+    faults::upgrade(site, host)?;
+    let since = Span::since(site.now());
+    let id = site.with(host, |it| it.node.as_ref().map_or(0, |node| node.id));
+    while site.now() < since.began + RESTART && !site.record().has_served(id, since) {
+        thread::sleep(LOOK);
     }
     Ok(())
 }
@@ -198,6 +204,7 @@ fn heal(site: &Site<'_>, judge: Judge, when: &str) -> Result<bool, String> {
         if status.contains("may have moved to chain") {
             give_up_removed_chain(site, host)?;
         }
+        resolve_number(site, &status)?;
         thread::sleep(if refusal.is_some() { 3 * AGAIN } else { AGAIN });
     }
 }
@@ -265,6 +272,19 @@ fn give_up_removed_chain(site: &Site<'_>, host: Host) -> Result<(), String> {
     if site.record().listed().all(|(_, node)| node.chain != newest) {
         commands::run(site, host, "recover --accept-loss --yes")?;
         commands::run(site, host, &format!("chains remove {newest}"))?;
+    }
+    Ok(())
+}
+
+/// Follows the warning that two nodes have one number, if only one of them runs.
+fn resolve_number(site: &Site<'_>, status: &str) -> Result<(), String> {
+    let running = site.running();
+    let is_named = |host: &&Host| status.contains(&format!("a peer the one at {}:", host.ip()));
+    let [&kept] = Vec::from_iter(running.iter().filter(is_named))[..] else { return Ok(()) };
+    for &host in running.iter().filter(|host| **host != kept) {
+        let copy = Maintenance::CopyFile { from: kept, to: host };
+        faults::perform(site, &copy, &format!("copy-file {kept} {host}"))?;
+        restart(site, host)?;
     }
     Ok(())
 }
