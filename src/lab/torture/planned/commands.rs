@@ -265,9 +265,11 @@ pub fn install_added(site: &Site<'_>, from: Host, is_chain: bool) -> Option<u32>
     let cluster = file::load(&from.path(CLUSTER_FILE)).ok()?;
     let mut added = None;
     for node in &cluster.nodes {
+        let is_here = Host::with_address(node.udp) == Some(from);
         let is_meant = match is_chain {
-            true => !node.joins && node.chain > site.first_chains,
-            false => Host::with_address(node.udp) == Some(from),
+            // A host that has its own node of a new chain in its file is being installed already.
+            true => !node.joins && node.chain > site.first_chains && !is_here,
+            false => is_here,
         };
         if is_meant && !site.record().nodes.contains_key(&node.id) {
             match site.install(node, from) {
