@@ -239,8 +239,8 @@ fn forgers_and_recordings_change_nothing_under_load() {
     let () = head.set("held", "first").unwrap();
     std::thread::scope(|scope| {
         let stop = Stop(&done);
-        for node in 0..3 {
-            let (at, done, written) = (cluster.resp[node], &done, &written);
+        for (node, &at) in cluster.resp[..3].iter().enumerate() {
+            let (done, written) = (&done, &written);
             scope.spawn(move || load(at, &format!("load:{node}"), done, written));
         }
         eventually("enough is recorded", || tap.recorded().len() >= 2000);
@@ -305,8 +305,8 @@ fn a_key_is_exchanged_under_load_without_an_error_and_never_shown() {
     let first = secret();
     let secrets = std::thread::scope(|scope| {
         let stop = Stop(&done);
-        for node in 0..3 {
-            let (at, done, written) = (cluster.resp[node], &done, &written);
+        for (node, &at) in cluster.resp[..3].iter().enumerate() {
+            let (done, written) = (&done, &written);
             scope.spawn(move || load(at, &format!("load:{node}"), done, written));
         }
         let old = keys(&cluster, 0);

@@ -20,7 +20,7 @@ jobs:
     # .ci/tools installs Debian's packages as root. Tests create network namespaces, mount small file
     # systems, keep stores in /dev/shm, and leave orphans that an init process has to reap.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --shm-size=4g
     env:
       DEBIAN_FRONTEND: noninteractive

@@ -89,7 +89,7 @@ mod tests {
     fn the_reads_of_a_script_are_noted_up_to_a_bound() {
         let script = |keys| format!("EVAL|for i=1,{keys} do redis.call('GET',i) end|0");
         let read = |key| Change::Read { tracker: 7, reply: 9, key };
-        assert_eq!(changes(&[(7, &script(1)), (0, &script(2))]), [read(Some([b'1'].into()))]);
+        assert_eq!(changes(&[(7, &script(1)), (0, &script(2))]), [read(Some((*b"1").into()))]);
         let many = changes(&[(7, "EVAL|for i=1,300 do redis.call('GET',('k'):rep(999)..i) end|0")]);
         assert!(many.len() < 300 && many[0] == read(None));
     }

@@ -896,7 +896,7 @@ fn child_commits_until_it_is_killed() {
     };
     let mut disk = reopen(Path::new(&dir)).unwrap();
     let mut store = disk.store();
-    for n in everything(&store).len().. {
+    for n in everything(&store).len()..usize::MAX {
         store.put(name(n), format!("{n} ").repeat(300));
         disk.commit(store.clone()).unwrap();
         let mut out = std::io::stdout();

@@ -86,10 +86,10 @@ fn base(config: &Path) -> PathBuf {
 
 /// Makes a node's stores.
 pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
-    create_stores(&args.node, args.write, args.if_new)
+    create_stores(&args.node, args.write, args.if_new).map(|()| ExitCode::SUCCESS)
 }
 
-fn create_stores(which: &WhichNode, write: bool, if_new: bool) -> Result<ExitCode, String> {
+fn create_stores(which: &WhichNode, write: bool, if_new: bool) -> Result<(), String> {
     let config = &which.cluster.file();
     // The stores of several nodes of one file may be made at the same time.
     let _lock = if write { Some(lock(config)?) } else { None };
@@ -106,7 +106,7 @@ fn create_stores(which: &WhichNode, write: bool, if_new: bool) -> Result<ExitCod
         return Err(lost(config, &config.display().to_string(), node, &base));
     } else if if_new && has_stores {
         say!("node {} has its stores in {}", node.id, dir.display());
-        return Ok(ExitCode::SUCCESS);
+        return Ok(());
     } else if if_new {
         let known = Known::ask(config, &file::load(config)?).members;
         if known.store_of(node).is_some() || known.has_forgotten(node) {
@@ -132,7 +132,7 @@ fn create_stores(which: &WhichNode, write: bool, if_new: bool) -> Result<ExitCod
         say!("Recorded the store's identity in {}.", config.display());
     }
     say!("The node tells the others of it when it starts: store = \"{identity}\"");
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 /// What to do about a node whose stores are not there, though `witness` records that it had some.

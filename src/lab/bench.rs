@@ -200,15 +200,18 @@ pub fn run(args: &BenchArgs) -> Result<ExitCode, String> {
         Some(Preset::Seed) => {
             let size = (args.keys, args.value as usize);
             let experiment = Experiment::run(watch, size, args.rounds, dir)?;
-            written.write(&experiment, || experiment.page())
+            written.write(&experiment, || experiment.page())?;
+            Ok(ExitCode::SUCCESS)
         }
         Some(Preset::Generator) => {
             let comparison = Comparison::run(watch, &args.load(), args.rounds, dir)?;
-            written.write(&comparison, || Err(NO_PAGE.to_string()))
+            written.write(&comparison, || Err(NO_PAGE.to_string()))?;
+            Ok(ExitCode::SUCCESS)
         }
         Some(Preset::Bullmq) => {
             let queues = bullmq::Queues::run(watch, args.keys, args.rounds, dir)?;
-            written.write(&queues, || Err(NO_PAGE.to_string()))
+            written.write(&queues, || Err(NO_PAGE.to_string()))?;
+            Ok(ExitCode::SUCCESS)
         }
         Some(Preset::Failover) => {
             let losses = Losses::run(Duration::from_secs_f64(5.0 * args.seconds), dir)?;
@@ -408,7 +411,7 @@ impl Written {
         self,
         report: &(impl Display + Serialize),
         page: impl FnOnce() -> Result<String, String>,
-    ) -> Result<ExitCode, String> {
+    ) -> Result<(), String> {
         say!("{report}");
         if let Some(file) = self.json {
             // Serializing these plain values to JSON cannot fail.
@@ -418,7 +421,7 @@ impl Written {
         if let Some(file) = self.html {
             file.finish_with(page()?)?;
         }
-        Ok(ExitCode::SUCCESS)
+        Ok(())
     }
 }
 

@@ -145,7 +145,7 @@ fn show(reply: &[u8], mark: &[u8]) -> String {
     let mut shown = String::new();
     let mut rest = reply;
     while !rest.is_empty() {
-        let end = rest.windows(2).position(|pair| pair == b"\r\n").map_or(rest.len(), |at| at);
+        let end = rest.windows(2).position(|pair| pair == b"\r\n").unwrap_or(rest.len());
         let line = rest[..end].escape_ascii().to_string().replace("\\\"", "\"").replace("\\'", "'");
         writeln!(shown, "< {line}").expect("strings take everything");
         rest = &rest[(end + 2).min(rest.len())..];

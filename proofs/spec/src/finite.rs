@@ -34,8 +34,8 @@ pub fn find(
         let mut bound = Scope::default();
         bound.sizes[1..].fill(size);
         let mut asked = query.constants.clone();
-        for sort in 0..schema.sorts.len() {
-            for rank in 0..bound.sizes[sort] {
+        for (sort, &size) in bound.sizes[..schema.sorts.len()].iter().enumerate() {
+            for rank in 0..size {
                 asked.push(element(schema, sort, rank));
             }
         }

@@ -90,9 +90,9 @@ fn actions_are_those_of_stateright() {
 }
 
 fn driven(schedule: &str, lacks: Option<Mechanism>) -> Followed {
-    let all = models::built_in().into_iter();
-    let reads = all.filter(|entry| entry.name == "chain-reads").map(|entry| entry.subject);
-    let config = reads.last().expect("a model of the chain");
+    let mut all = models::built_in().into_iter();
+    let reads = all.rfind(|entry| entry.name == "chain-reads");
+    let config = reads.expect("a model of the chain").subject;
     let model = config.node_model(Without(lacks), Pruning::Steps);
     follow(&model, &model.names(), schedule, Some(Claim::Linearizable.name()))
 }

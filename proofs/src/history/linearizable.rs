@@ -91,7 +91,7 @@ impl Linearizations {
             for (id, (op, is_awaited)) in left {
                 for (value, outcome) in op.apply(candidate.value.as_ref()) {
                     let mut next = Candidate { value, done: candidate.done.clone() };
-                    next.done.insert(*id, Some(outcome).filter(|_| *is_awaited));
+                    next.done.insert(*id, is_awaited.then_some(outcome));
                     if self.candidates.insert(next.clone()) {
                         fresh.push(next);
                     }

@@ -162,7 +162,7 @@ pub fn walked(config: &Config, model: Model) -> Walked<Actor> {
     let actors = model.actors().to_vec();
     let has_groups = actors.iter().any(|actor| actor.traffic.has_groups());
     let is_listed = move |it: &System| {
-        let synced = |id| Some(&it.states[usize::from(id)]).filter(|_| !it.is_ahead_of_disk(id));
+        let synced = |id| (!it.is_ahead_of_disk(id)).then(|| &it.states[usize::from(id)]);
         is_listed_chosen(&actors, it, synced)
     };
     invariants.push((LISTED_IS_CHOSEN, Box::new(is_listed)));

@@ -2,7 +2,7 @@
 //! so a seed always gives the same run on every machine.
 
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::ops::Range;
 
 // An alias for compatibility with earlier releases.

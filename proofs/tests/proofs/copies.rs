@@ -37,7 +37,7 @@ fn data(key: kv::Key, index: u64) -> (Key, Row) {
 /// Returns the tail's rows: one in each table but the last.
 fn rows() -> Vec<(Key, Row)> {
     let slot = Row::Lane { incarnation: 1, seq: LAST, outcome: Outcome::Done };
-    let keys = [Table::Plain, Table::Keys].map(|table| kv::Key::of(table, [b'x'].into()));
+    let keys = [Table::Plain, Table::Keys].map(|table| kv::Key::of(table, (*b"x").into()));
     let parts = (1..=LAST).map(|index| data(part(index), index));
     [(Key::Lane(9.into(), 0), slot)]
         .into_iter()

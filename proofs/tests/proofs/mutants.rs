@@ -49,7 +49,7 @@ fn wrong_picture(mutant: &AnyMutant, path: &str) -> Option<String> {
     // Liveness and "can always finish" concern whole graphs, so here the steps only need to be
     // enabled.
     let is_of_state = matches!(mutant.entry().steps, Steps::Whole | Steps::CrashPoints(_));
-    let until = Some(claim).filter(|_| is_of_state);
+    let until = is_of_state.then_some(claim);
     let followed = variant.retrace(&steps, until);
     if until.is_none() && followed.stuck.is_none() {
         return None;

@@ -87,7 +87,7 @@ fn count_keys(
     let explain = |error: RedisError| way::explain_read(&error);
     let mut connection = way::connect_to_any(cluster, PATIENCE)?;
     let escaped = moving.prefix.iter().flat_map(|byte| [b'\\', *byte]);
-    let pattern: Vec<u8> = escaped.chain([b'*']).collect();
+    let pattern: Vec<u8> = escaped.chain(*b"*").collect();
     let mut found = 0;
     for db in (0..DATABASES).filter(|db| moving.has_some_of(*db)) {
         redis::cmd("SELECT").arg(db).exec(&mut connection).map_err(explain)?;

@@ -60,8 +60,8 @@ impl Lag {
 
     /// Notes that the log is read up to `offset`. Returns the bytes and the time that are missing.
     pub fn advance(&mut self, offset: u64) -> (u64, Duration) {
-        while self.ahead.front().is_some_and(|sample| sample.offset <= offset) {
-            self.reached = self.ahead.pop_front();
+        while let Some(sample) = self.ahead.pop_front_if(|sample| sample.offset <= offset) {
+            self.reached = Some(sample);
         }
         let bytes = self.ahead.back().map_or(0, |newest| newest.offset.saturating_sub(offset));
         (bytes, self.ahead.front().map_or(Duration::ZERO, |oldest| oldest.taken.elapsed()))
@@ -92,9 +92,8 @@ impl Primary {
     }
 
     fn time_at(&mut self, offset: u64) -> i64 {
-        while let Some(sample) = self.ahead.front().filter(|sample| sample.offset <= offset) {
+        while let Some(sample) = self.ahead.pop_front_if(|sample| sample.offset <= offset) {
             self.time = sample.time;
-            self.ahead.pop_front();
         }
         self.time
     }

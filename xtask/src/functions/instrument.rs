@@ -124,7 +124,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             }
             other => self.source.shown(other.span()),
         };
-        let name = match item.trait_.as_ref().and_then(|(_, path, _)| path.segments.last()) {
+        let name = match item.trait_.as_ref().and_then(|(path, _)| path.segments.last()) {
             Some(last) if last.ident == "Debug" || last.ident == "Display" => return,
             Some(last) => format!("impl {} for {of}", self.source.shown(last.span())),
             None => format!("impl {of}"),

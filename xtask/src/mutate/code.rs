@@ -8,7 +8,7 @@
 
 use super::places::Source;
 use super::points::Finder;
-use super::syntax::{asked, is_hook_call, is_plain};
+use super::syntax::{asked, is_hook_call, is_plain, split_guard};
 use proc_macro2::{Delimiter, LineColumn, Spacing, TokenStream, TokenTree};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -64,13 +64,14 @@ fn decided(expr: &Expr) -> Option<bool> {
 }
 
 fn is_arm_of_mutants(arm: &Arm) -> bool {
-    arm.guard.as_ref().is_some_and(|(_, guard)| decided(guard) == Some(false))
+    split_guard(arm).1.is_some_and(|guard| decided(guard) == Some(false))
 }
 
 /// Whether a statement does nothing while no mechanism is missing.
 fn is_of_mutants(statement: &Stmt) -> bool {
     let is_empty = |arm: &Arm| {
-        arm.guard.is_none() && matches!(&*arm.body, Expr::Block(it) if it.block.stmts.is_empty())
+        split_guard(arm).1.is_none()
+            && matches!(&*arm.body, Expr::Block(it) if it.block.stmts.is_empty())
     };
     match statement {
         Stmt::Expr(Expr::If(it), _) => it.else_branch.is_none() && decided(&it.cond) == Some(false),

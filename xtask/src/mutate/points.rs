@@ -15,6 +15,7 @@
 use super::places::{ARM, Edits, Source};
 use super::syntax::{
     Value, asked, flatten, has_effect, is_comparison, is_hook_call, is_number, moved, returned,
+    split_guard,
 };
 use std::collections::BTreeMap;
 use syn::spanned::Spanned;
@@ -199,13 +200,13 @@ impl<'a> Finder<'a> {
     fn arms(&mut self, expr: &ExprMatch, value: Value) {
         self.visit_expr(&expr.expr);
         for arm in &expr.arms {
-            let guard = arm.guard.as_ref().map(|(_, guard)| &**guard);
+            let (pattern, guard) = split_guard(arm);
             if let Some(guard) = guard {
                 self.condition(guard, BOTH);
             }
             if guard.and_then(|guard| self.constant(guard)) != Some(false) {
                 let guard = guard.map_or(String::new(), |it| format!(" if {}", self.shown(it)));
-                let pattern = self.shown(&arm.pat);
+                let pattern = self.shown(pattern);
                 self.taken(&arm.body, format!("`{pattern}{guard}`"));
                 self.value(&arm.body, value);
             }
@@ -404,7 +405,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     }
 
     fn visit_item_impl(&mut self, item: &'ast syn::ItemImpl) {
-        let of = item.trait_.as_ref().and_then(|(_, path, _)| path.segments.last());
+        let of = item.trait_.as_ref().and_then(|(path, _)| path.segments.last());
         if of.is_none_or(|of| of.ident != "Debug" && of.ident != "Display") {
             visit::visit_item_impl(self, item);
         }

@@ -1,7 +1,7 @@
 //! What expressions are, as far as it matters to mutations.
 
 use std::collections::BTreeSet;
-use syn::{BinOp, Expr, ReturnType, Stmt, Type, UnOp};
+use syn::{Arm, BinOp, Expr, Pat, ReturnType, Stmt, Type, UnOp};
 
 /// What an expression is there for.
 #[derive(Clone, Copy, PartialEq)]
@@ -12,6 +12,14 @@ pub enum Value {
     Bool,
     /// Something else, or it is not known.
     Other,
+}
+
+/// Returns the pattern of an arm without its guard, and that guard.
+pub fn split_guard(arm: &Arm) -> (&Pat, Option<&Expr>) {
+    match &arm.pat {
+        Pat::Guard(guarded) => (&guarded.pat, Some(&guarded.guard)),
+        pattern => (pattern, None),
+    }
 }
 
 pub fn returned(output: &ReturnType) -> Value {

@@ -42,7 +42,7 @@ fn chunk(member: &[u8], depth: usize) -> &[u8] {
 
 /// The length of the whole chunks that both start with, as far as a row can hold them.
 fn shared(one: &[u8], other: &[u8]) -> usize {
-    let pairs = one.chunks_exact(CHUNK).zip(other.chunks_exact(CHUNK));
+    let pairs = one.as_chunks::<CHUNK>().0.iter().zip(other.as_chunks::<CHUNK>().0);
     pairs.take(VALUE_BYTES / CHUNK).take_while(|(one, other)| one == other).count() * CHUNK
 }
 

@@ -281,7 +281,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             for row in change {
                 match Change::decode(row) {
                     Change::Retained(at, row) => {
-                        own = Some(row).filter(|_| at == index && self.retain_bytes > 0);
+                        own = (at == index && self.retain_bytes > 0).then_some(row);
                     }
                     Change::ConsistentAt(index) => state.raise_consistent_at(index),
                     Change::Written(key, row) => self.merge(state, key, row, keeps_tombstones),

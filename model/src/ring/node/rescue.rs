@@ -74,7 +74,7 @@ mod tests {
         Node::init(&mut store, View::stable(2, ring.clone()));
         let mut keys: Vec<kv::Key> = (0..200).map(|n| format!("{n}").as_str().into()).collect();
         for key in &keys {
-            let value = Some(Value::from("v")).filter(|_| **key != *b"7");
+            let value = (**key != *b"7").then(|| Value::from("v"));
             let content = Content { version: 1, value, recent: Vec::new() };
             let register = Register { promised: accepted, accepted, voted: true, content };
             Node::plant(&mut store, key, register);

@@ -280,7 +280,7 @@ impl Rows {
     fn encode(&self, run: Run, conditions: &Conditions) -> Vec<u8> {
         let mut header = Header::at(conditions.level(), Limits::CHAIN);
         let route = Route { number: conditions.map, chain: self.chain, base: Base::ONE };
-        header.route = Some(route).filter(|_| !conditions.is_old);
+        header.route = (!conditions.is_old).then_some(route);
         header.over_memory = conditions.is_full;
         header.seed = conditions.seed;
         let mut writer = RunWriter::new(&header);

@@ -62,9 +62,9 @@ impl State {
     /// Returns the known bytes after an entry, each with the place before it.
     fn stream(&self, after: usize) -> Vec<(Place, u8)> {
         let mut stream = Vec::new();
-        for at in after..self.known {
+        for (at, entry) in self.entries[..self.known].iter().enumerate().skip(after) {
             let places = (0..).map(|offset| Place { index: at as u64, offset });
-            stream.extend(places.zip(bytes(at + 1, self.entries[at].unwrap_or(0))));
+            stream.extend(places.zip(bytes(at + 1, entry.unwrap_or(0))));
         }
         stream
     }

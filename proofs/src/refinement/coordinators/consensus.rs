@@ -84,7 +84,7 @@ impl<'a, V: View> CoordinatorCall<'a, V> {
         if before.proposal.and_then(|it| before.ballot(it.ballot)) != self.own_ballot() {
             steps.take("prepare", it.state.prepare(node, ballot))?;
         }
-        let decided = Some(&after.disk.view).filter(|_| after.epoch() != before.epoch());
+        let decided = (after.epoch() != before.epoch()).then_some(&after.disk.view);
         let Some(proposed) = decided.or(after.proposal.and_then(|it| it.view.as_ref())) else {
             return Ok(None);
         };
@@ -97,7 +97,7 @@ impl<'a, V: View> CoordinatorCall<'a, V> {
             let is_shown = |voted: &_| state.any(|by: Node| state.promise[(ballot, by, *voted)]);
             let highest = state.each().rfind(is_shown).unwrap_or(spec::Ballot::ZERO);
             steps.take("propose", state.propose(node, ballot, quorum, highest, view))?;
-            chosen = Some(proposed).filter(|_| highest == spec::Ballot::ZERO);
+            chosen = (highest == spec::Ballot::ZERO).then_some(proposed);
         }
         if decided.is_some() {
             // The decision erases the proposer's own vote. It has voted if the others are too few.

@@ -72,7 +72,7 @@ fn map_key<S: Store<Key, Row>, M: Mechanisms>(
     steps: &mut Steps,
 ) -> Verdict {
     let disk = if let Event::Start(store) = call.event { store } else { None };
-    match (Some(call.before).filter(|_| !io.is_start), call.after) {
+    match ((!io.is_start).then_some(call.before), call.after) {
         (None, ActorState::Node(after)) => match disk.and_then(|disk| Replica::read(disk)) {
             Some(before) => node::map(io, &before, &Replica::of(after), steps),
             None => steps.need("a node starts from its store", false),

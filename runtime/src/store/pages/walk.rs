@@ -296,8 +296,8 @@ impl<'a> Walk<'a> {
             if !entry.value.len().is_multiple_of(8) || pages >= words as u64 {
                 return bad_page(entry.page, "has a list of free pages that does not end");
             }
-            let list = entry.value[8..8 + 8 * pages as usize].chunks_exact(8);
-            lists.push((entry.page, list.map(|page| u64_at(page, 0)).collect::<Vec<_>>()));
+            let (list, _) = entry.value[8..8 + 8 * pages as usize].as_chunks::<8>();
+            lists.push((entry.page, Vec::from_iter(list.iter().map(|page| u64_at(page, 0)))));
             Ok(())
         })?;
         for (at, list) in lists {

@@ -318,7 +318,7 @@ impl State {
         if now >= self.origin.0 + DISCOVERY_DELAY
             && let Some(size) = self.search.candidate(now)
         {
-            let size = Some(size).filter(|_| self.answers);
+            let size = self.answers.then_some(size);
             for length in size.into_iter().chain([Probe::SHORT]) {
                 self.probe(length, to, shared, now);
             }

@@ -69,7 +69,7 @@ impl Budget {
     /// Short messages are free, since each stream has only one partial message.
     fn take(self: &Arc<Self>, length: usize) -> Option<Share> {
         let bytes = if length > SHORT { length } else { 0 };
-        self.free.fetch_update(Relaxed, Relaxed, |free| free.checked_sub(bytes)).ok()?;
+        self.free.try_update(Relaxed, Relaxed, |free| free.checked_sub(bytes)).ok()?;
         Some(Share(Arc::clone(self), bytes))
     }
 }

@@ -143,7 +143,7 @@ impl<P: Operate> Context<P> {
 pub(crate) async fn watch_coordinators<P: Operate>(node: Arc<Context<P>>) {
     let mut tick = interval(ROUND);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    for round in 0.. {
+    for round in (0..usize::MAX).cycle() {
         tick.tick().await;
         node.ask_standbys(round);
         let own = node.registry.with_role(Role::Coordinator).next();

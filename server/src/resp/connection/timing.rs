@@ -153,7 +153,6 @@ impl Timing {
     }
 
     fn pop_before(&mut self, end: u64) -> Option<Timed> {
-        self.commands.front().filter(|first| first.slot < end)?;
-        self.commands.pop_front()
+        self.commands.pop_front_if(|first| first.slot < end)
     }
 }
