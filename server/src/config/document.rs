@@ -149,7 +149,7 @@ fn expand(array: &Array, above: &str) -> Option<(ArrayOfTables, String)> {
             around[at].extend(keys.iter().map(|key| text(key.leaf_decor().prefix())));
             around[at] += text(value.decor().suffix());
         }
-        around[at].extend([text(Some(table.trailing())), after]);
+        around[at].extend([text(Some(table.preamble())), after]);
     }
     around.last_mut()?.extend([text(Some(array.trailing())), text(array.decor().suffix())]);
     let mut comments = around.iter().map(|text| {
