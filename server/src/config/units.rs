@@ -126,7 +126,9 @@ impl Unit {
     }
 
     fn size<E: de::Error>(self, text: &str, unit: u128) -> Result<u32, E> {
-        match text.to_lowercase().replace("bytes", "b").parse::<ByteSize>() {
+        // A size that was copied from a page may have a no-break space.
+        let spelled = text.to_lowercase().replace(char::is_whitespace, " ").replace("bytes", "b");
+        match spelled.parse::<ByteSize>() {
             Ok(size) => self.fit((u128::from(size.as_u64()) + unit / 2) / unit, text),
             Err(_) => Err(self.refuse(text, "is not a size")),
         }
@@ -191,6 +193,7 @@ mod tests {
             (Unit::Seconds, "'2000ms'", 2),
             (Unit::Bytes, "'64MB'", 64_000_000),
             (Unit::Bytes, "'64 MiB'", 64 << 20),
+            (Unit::Bytes, "'64\u{a0}MiB'", 64 << 20),
             (Unit::Bytes, "'64Mi'", 64 << 20),
             (Unit::Bytes, "'1.5kib'", 1536),
             (Unit::Bytes, "'1400 bytes'", 1400),

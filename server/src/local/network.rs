@@ -88,7 +88,8 @@ impl Network {
                     .ok_or("write a rate from 10kbit to 100Gbit, such as 100Mbit")?;
             }
             "queue" => {
-                self.queue = (value.parse::<ByteSize>().ok().map(|size| size.as_u64()))
+                let size = value.replace(char::is_whitespace, " ").parse::<ByteSize>();
+                self.queue = (size.ok().map(|size| size.as_u64()))
                     .filter(|bytes| (MTU as u64..=100_000_000).contains(bytes))
                     .ok_or("write a size from 1500B to 100MB, such as 64kB")?;
             }

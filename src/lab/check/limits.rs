@@ -71,6 +71,7 @@ impl Limits {
 }
 
 fn size(text: &str) -> Result<ByteSize, &'static str> {
+    let text = text.replace(char::is_whitespace, " ");
     let size = text.parse().ok().filter(|size| *size >= ByteSize::mb(1));
     size.ok_or("write a size of at least 1MB with its unit, such as 500MiB or 8GiB")
 }
