@@ -5,7 +5,9 @@ import { once } from "node:events";
 import { load, otherUrl, until, url } from "./common.mjs";
 
 const [express, session] = [load("express"), load("express-session")];
-const [{ RedisStore }, { createClient }] = [load("connect-redis"), load("redis")];
+const { createClient } = load("redis");
+// This package offers its name only to `import`, which does not look in the working directory.
+const { RedisStore } = load("./node_modules/connect-redis/dist/connect-redis.js");
 
 async function serve(url) {
   const client = await createClient({ url }).connect();
