@@ -294,7 +294,9 @@ fn fill_vacancies(site: &Site<'_>, host: Host) -> Result<(), String> {
     let listed = BTreeMap::from_iter(site.record().listed().map(|(id, it)| (id, it.chain)));
     for chain in BTreeSet::from_iter(listed.values()) {
         let view = site.record().view(*chain).cloned().unwrap_or_default();
-        if view.coordinators.iter().any(|id| !listed.contains_key(id)) {
+        let is_forgotten = |id: &u32| !listed.contains_key(id);
+        // A member that has just been replaced first has to make room for its successor.
+        if view.coordinators.iter().any(is_forgotten) && !view.members.iter().any(is_forgotten) {
             let count = if view.members.len() < 3 { 1 } else { 3 };
             let mut line = format!("coordinators --count {count} --timeout 10");
             if !site.record().is_ring {
