@@ -113,7 +113,8 @@ fn describe_conflict(own: &Members, other: &Members) -> Option<String> {
     Some(format!(
         "two different nodes have the number {id}: it lists {}, and a peer {}. Keep the one that \
          is a member, if either is, and stop the other. Copy the kept node's cluster file to each \
-         node that lists the other, and restart those nodes one at a time",
+         node that lists the other, and restart those nodes one at a time. If that file lacks \
+         later nodes or changes of users, copy only its [[node]] tables with such numbers",
         entry(own)?,
         entry(other)?
     ))
