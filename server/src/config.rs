@@ -53,7 +53,7 @@ mod table;
 mod timeouts;
 mod tls;
 mod tuning;
-mod units;
+pub(crate) mod units;
 pub(crate) mod user;
 mod zones;
 

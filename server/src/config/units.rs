@@ -1,13 +1,20 @@
 //! Durations and sizes in the cluster file: a plain number in the key's own unit, or a string with
 //! a unit, such as `"0.3s"` or `"64 MiB"`.
 //!
-//! The functions are for `#[serde(deserialize_with)]`, so the fields stay plain numbers.
+//! Most functions are for `#[serde(deserialize_with)]`, so the fields stay plain numbers.
 
 use bytesize::ByteSize;
 use serde::de::{self, Deserialize, Deserializer, Visitor};
 use std::fmt;
 use std::time::Duration;
 use toml::Spanned;
+
+/// Returns the bytes of a size such as `64 MiB`, in the file or on the command line.
+pub fn parse_size(text: &str) -> Option<u64> {
+    // A size that was copied from a page may have a no-break space.
+    let spelled = text.to_lowercase().replace(char::is_whitespace, " ").replace("bytes", "b");
+    spelled.parse::<ByteSize>().ok().map(|size| size.as_u64())
+}
 
 /// A duration in milliseconds, for a key that may be left out.
 pub(super) fn millis<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u32>, D::Error> {
@@ -126,11 +133,9 @@ impl Unit {
     }
 
     fn size<E: de::Error>(self, text: &str, unit: u128) -> Result<u32, E> {
-        // A size that was copied from a page may have a no-break space.
-        let spelled = text.to_lowercase().replace(char::is_whitespace, " ").replace("bytes", "b");
-        match spelled.parse::<ByteSize>() {
-            Ok(size) => self.fit((u128::from(size.as_u64()) + unit / 2) / unit, text),
-            Err(_) => Err(self.refuse(text, "is not a size")),
+        match parse_size(text) {
+            Some(bytes) => self.fit((u128::from(bytes) + unit / 2) / unit, text),
+            None => Err(self.refuse(text, "is not a size")),
         }
     }
 }

@@ -4,6 +4,7 @@
 //! named. The relay shares the cores, so a busy machine adds delay, and can lose packets that are
 //! not counted.
 
+use crate::config::units::parse_size;
 use bytesize::ByteSize;
 use serde::{Serialize, Serializer};
 use std::fmt::{self, Display, Formatter};
@@ -88,8 +89,7 @@ impl Network {
                     .ok_or("write a rate from 10kbit to 100Gbit, such as 100Mbit")?;
             }
             "queue" => {
-                let size = value.replace(char::is_whitespace, " ").parse::<ByteSize>();
-                self.queue = (size.ok().map(|size| size.as_u64()))
+                self.queue = parse_size(value)
                     .filter(|bytes| (MTU as u64..=100_000_000).contains(bytes))
                     .ok_or("write a size from 1500B to 100MB, such as 64kB")?;
             }

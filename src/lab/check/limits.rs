@@ -2,6 +2,7 @@
 
 use crate::cli::common::arguments::seconds;
 use bytesize::ByteSize;
+use chainring::internal::parse_size;
 use clap::Args;
 use std::time::{Duration, Instant};
 
@@ -71,8 +72,7 @@ impl Limits {
 }
 
 fn size(text: &str) -> Result<ByteSize, &'static str> {
-    let text = text.replace(char::is_whitespace, " ");
-    let size = text.parse().ok().filter(|size| *size >= ByteSize::mb(1));
+    let size = parse_size(text).map(ByteSize).filter(|size| *size >= ByteSize::mb(1));
     size.ok_or("write a size of at least 1MB with its unit, such as 500MiB or 8GiB")
 }
 
