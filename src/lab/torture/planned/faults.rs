@@ -2,8 +2,8 @@
 
 use super::files;
 use super::hosts::{Host, control};
-use super::monitor::{LOOK, PATIENCE};
-use super::plan::{Control, Fault, Maintenance, Setting};
+use super::monitor::PATIENCE;
+use super::plan::{Control, Fault, Maintenance};
 use super::record::{self, Command, LONG_DELAY, MTU_BELOW_QUIC, Span, Target};
 use super::site::Site;
 use crate::cli::common::file::CLUSTER_FILE;
@@ -70,7 +70,7 @@ pub fn perform(site: &Site<'_>, task: &Maintenance, text: &str) -> Result<(), St
         Maintenance::CopyFile { from, to } => copy_file(site, *from, *to),
         Maintenance::Edit(hosts, setting) => (hosts.iter())
             .filter(|host| host.path(CLUSTER_FILE).exists())
-            .try_for_each(|host| edit(site, *host, setting)),
+            .try_for_each(|host| files::edit(*host, setting)),
     };
     site.note(&done.map_or_else(|why| format!("skipped, since {why}: {text}"), |()| text.into()));
     Ok(())
@@ -178,21 +178,6 @@ fn directory(site: &Site<'_>, host: Host) -> Option<PathBuf> {
     site.with(host, |it| Some(it.node.as_ref()?.directory(&host.path(""))))
 }
 
-/// Returns whether a command on a host is about to write a new node into its cluster file.
-fn is_adding_node(site: &Site<'_>, host: Host) -> bool {
-    let adds_node = |it: &Command| it.is("join") || it.is("replace");
-    let is_running = |it: &&Command| it.host == host && !it.span.has_ended();
-    site.record().commands.iter().filter(is_running).any(adds_node)
-}
-
-/// Edits a host's cluster file, once that cannot overwrite a command's new node.
-fn edit(site: &Site<'_>, host: Host, setting: &Setting) -> Result<(), String> {
-    while site.goes_on() && is_adding_node(site, host) {
-        std::thread::sleep(LOOK);
-    }
-    files::edit(host, setting)
-}
-
 /// Copies a cluster file, unless it lacks the node that would have to start from it.
 fn copy_file(site: &Site<'_>, from: Host, to: Host) -> Result<(), String> {
     let cluster = crate::cli::common::file::load(&from.path(CLUSTER_FILE));
@@ -200,7 +185,9 @@ fn copy_file(site: &Site<'_>, from: Host, to: Host) -> Result<(), String> {
     if site.with(to, |it| it.node.as_ref().is_some_and(|node| cluster.node(node.id).is_err())) {
         return Err("that file lacks the host's node".into());
     }
-    if is_adding_node(site, to) {
+    let adds_node = |it: &Command| it.is("join") || it.is("replace");
+    let is_running = |it: &&Command| it.host == to && !it.span.has_ended();
+    if site.record().commands.iter().filter(is_running).any(adds_node) {
         return Err("a command is adding the host's node to its file".into());
     }
     files::copy(CLUSTER_FILE, from, to)

@@ -28,8 +28,9 @@ pub fn copy(name: &str, from: Host, to: Host) -> Result<(), String> {
     fs::set_permissions(to.path(name), permissions).map_err(failed)
 }
 
-/// Changes one key in a host's cluster file.
+/// Changes one key in a host's cluster file, once no command is changing that file.
 pub fn edit(host: Host, Setting { key, value }: &Setting) -> Result<(), String> {
+    let _lock = file::lock(&host.path(CLUSTER_FILE))?;
     let text = fs::read_to_string(host.path(CLUSTER_FILE)).map_err(|why| why.to_string())?;
     let mut file: toml_edit::DocumentMut = text.parse().map_err(|why| format!("{why}"))?;
     let (table, name) = match key.split_once('.') {
