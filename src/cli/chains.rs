@@ -10,7 +10,7 @@ use crate::cli::common::file::{base_of, quoted};
 use crate::cli::common::identity::Connecting;
 use crate::cli::common::machines::{Machines, on_this_machine};
 use crate::cli::common::members::{Change, Known, spread};
-use crate::cli::common::newcomer::add_chain;
+use crate::cli::common::newcomer::{add_chain, create_last_chain};
 use crate::cli::common::zones;
 use crate::cli::common::{Where, directories, plan};
 use crate::cli::me;
@@ -115,9 +115,9 @@ fn add(args: &AddArgs) -> Result<(), String> {
         return Ok(());
     }
     addresses.iter().try_for_each(|new| check_ports(&change.file, new))?;
-    let draft = change.file.with_chain(addresses.clone(), coordinators, (base, 0))?;
+    let draft = add_chain(file, &change.file, addresses, coordinators)?;
     check_default_copies(file, &change.known, &draft)?;
-    let grown = add_chain(file, &change.file, addresses, coordinators, is_local)?;
+    let grown = if is_local { create_last_chain(file, &draft)? } else { draft };
     let chain = grown.chains().count() as u32;
     if is_local {
         grown.nodes_of(chain).try_for_each(|node| directories::begin_adding(node, base))?;

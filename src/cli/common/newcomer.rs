@@ -187,21 +187,22 @@ impl Newcomer {
     }
 }
 
-/// Returns a cluster file with one more chain. With `is_local`, it creates the stores of that
-/// chain's nodes.
+/// Returns a cluster file with one more chain.
 pub fn add_chain(
     path: &Path,
     before: &ClusterFile,
     addresses: Vec<Addresses>,
     coordinators: usize,
-    is_local: bool,
 ) -> Result<ClusterFile, String> {
-    let base = base_of(path);
-    let draft = before.with_chain(addresses, coordinators, (base, fastrand::u32(..GAPS)))?;
+    before.with_chain(addresses, coordinators, (base_of(path), fastrand::u32(..GAPS)))
+}
+
+/// Creates the stores of the last chain's nodes, and returns the file with their identities.
+pub fn create_last_chain(path: &Path, draft: &ClusterFile) -> Result<ClusterFile, String> {
     let chain = draft.cluster().chains().count() as u32;
     let mut file = draft.clone();
-    for node in draft.cluster().nodes_of(chain).filter(|_| is_local) {
-        let identity = directories::create_stores(&draft, node, base, "init")?;
+    for node in draft.cluster().nodes_of(chain) {
+        let identity = directories::create_stores(draft, node, base_of(path), "init")?;
         file = file.with_store(node.id, &identity)?;
     }
     Ok(file)

@@ -3,7 +3,7 @@
 use crate::cli::common::file;
 use crate::cli::common::machines::on_this_machine;
 use crate::cli::common::moves::{self, wait};
-use crate::cli::common::newcomer::add_chain;
+use crate::cli::common::newcomer::{add_chain, create_last_chain};
 use chainring::internal::ClusterFile;
 use chainring::local::ports::somewhere;
 use chainring_commands::internal::task::{Sources, Wish};
@@ -18,7 +18,8 @@ use std::path::Path;
 pub fn with_chains(path: &Path, count: u32) -> Result<ClusterFile, String> {
     let mut file = file::load(path)?.with_cluster_mode(false)?;
     while (file.cluster().chains().count() as u32) < count {
-        file = add_chain(path, &file, on_this_machine(file.cluster(), vec![None; 3])?, 3, true)?;
+        let addresses = on_this_machine(file.cluster(), vec![None; 3])?;
+        file = create_last_chain(path, &add_chain(path, &file, addresses, 3)?)?;
     }
     Ok(file)
 }
