@@ -43,6 +43,7 @@ jobs:
           # The checkout belongs to the runner's user.
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup component add clippy rustfmt
+          rustup target add aarch64-apple-darwin
           # Debian's pip installs only into a virtual environment.
           apt-get update -qq
           apt-get install -y -qq python3-venv
