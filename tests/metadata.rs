@@ -316,6 +316,30 @@ fn a_restore_without_an_entry_in_the_metadata_waits_for_its_lost_node_too() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn an_interrupted_import_is_not_repeated_while_its_node_is_paused() {
+    let old = backup_of_lists();
+    let mut new = Cluster::start(3);
+    let mut connection = new.connect(2);
+    let import = format!("import {} --replace", old.dir.path().join("backup").display());
+    let mut first = chainring();
+    first.args(import.split(' ')).arg("--config").arg(new.file());
+    let mut first = start(&mut first, &new.dir.path().join("first"));
+    while answer::<u32>(|| redis::cmd("DBSIZE").query(&mut connection)) < 100 {
+        assert!(first.0.try_wait().unwrap().is_none(), "it has ended before the pause");
+    }
+    new.process(0).signal(Signal::STOP);
+    drop(first);
+
+    let refusal = new.operate(&import).unwrap_err();
+    assert!(refusal.contains("nothing was imported: node 1 may have the writes"), "{refusal}");
+    assert!(answer::<u32>(|| redis::cmd("DBSIZE").query(&mut connection)) < LISTS);
+    new.kill(0);
+    new.operate(&import).unwrap();
+    assert_restored(&mut connection);
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn the_survivor_of_a_recovery_founds_the_metadata_again() {
     let mut cluster = Cluster::start(3);
     let first = last_restore(&cluster, 2);

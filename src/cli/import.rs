@@ -251,6 +251,7 @@ fn import(
     backup: &mut Backup,
     contents: &Contents,
 ) -> Result<ExitCode, String> {
+    fence::refuse_paused_nodes(&cluster).map_err(|why| format!("nothing was imported: {why}"))?;
     let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
     if contents.logged == 0 && cluster.protocol == Protocol::Chain {
         // A plain import needs neither the permissions nor the feature level to read the state.

@@ -7,6 +7,9 @@
 //! connection replaces itself in the same way, and waits for that node before it goes on. Otherwise
 //! it stays unfinished. A restore that cannot have an entry in the metadata waits for the same
 //! nodes to run, so that their commands end.
+//!
+//! An import has no entry, since several may run at once. Without one, nothing tells whether an
+//! earlier run was interrupted. So such a run does not begin beside a node that is paused.
 
 use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::failure::{Cause, Failure};
@@ -24,6 +27,9 @@ use std::time::{Duration, Instant};
 /// How long nodes get to found the metadata, and to learn of a version.
 const PATIENCE: Duration = Duration::from_secs(5);
 const AGAIN: Duration = Duration::from_millis(20);
+
+/// A node that takes this long to answer may just have resumed.
+const LATE: Duration = Duration::from_secs(1);
 
 /// The last restore, as a node knows it: the reply to `CHAINRING LASTRESTORE`.
 #[derive(Clone, Copy)]
@@ -186,6 +192,32 @@ fn await_node(cluster: &ClusterFile, node: &NodeConfig, begun: Option<u64>) -> R
     }
 }
 
+/// Refuses to begin while a node's process is paused, since it may have the last commands of an
+/// earlier run. A node that cannot be reached gets only a warning: its machine may be down.
+pub fn refuse_paused_nodes(cluster: &ClusterFile) -> Result<(), String> {
+    let check = |_, node: &NodeConfig| {
+        let began = Instant::now();
+        let connected = way::connect(cluster, node, PATIENCE)?;
+        let Err(error) = connected.and_then(|mut it| command("STATUS").exec(&mut it)) else {
+            if began.elapsed() >= LATE {
+                sleep(cluster.tuning().deadline(cluster));
+            }
+            return Ok(());
+        };
+        let Failure { cause, why } = Failure::of(cluster, node, &error);
+        let risk = format!("node {} may have the writes of an interrupted run ({why})", node.id);
+        match cause {
+            Cause::Silent => return Err(format!("{risk}. Let it run or kill it, and try again")),
+            Cause::NoRoute => {
+                show!("warning: {risk}. If so, keep clients away until it is back.\n")
+            }
+            _ => {}
+        }
+        Ok(())
+    };
+    way::for_each(cluster, check).into_iter().collect()
+}
+
 /// Returns whether the node's own port refuses connections. A forwarder may refuse them for a node
 /// that hangs.
 fn has_no_process(cluster: &ClusterFile, node: &NodeConfig) -> bool {
@@ -213,6 +245,8 @@ impl Fence {
         let entry = predecessor.map_or(Ok(None), |last| last.replace(cluster))?;
         if is_incomplete || predecessor.is_some_and(|last| last.is_running) {
             await_nodes(cluster, &cluster.nodes.iter().map(|node| node.id).collect(), entry)?;
+        } else if entry.is_none() {
+            refuse_paused_nodes(cluster)?;
         }
         Ok(Fence(Arc::new(Mutex::new(State { entry, lost: BTreeSet::new() }))))
     }
