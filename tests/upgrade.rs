@@ -306,7 +306,23 @@ fn two_chains_of_feature_level_4_keep_and_change_their_functions() {
     assert_eq!(ask(&cluster, 0, "FCALL seven 1 settled:1"), "-ERR Function not found");
 }
 
-fn finishes_its_move(unpack: fn(&Path)) -> Cluster {
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn an_added_chain_opens_whole() {
+    let (cluster, expected) = two_chains(|file| {
+        replace_with(file, &named_archive("added-7-81863b48"));
+        let list = fs::read_to_string(file.with_file_name("node-1/members.toml")).unwrap();
+        assert!(list.contains("[[added-chain]]"), "{list}");
+    });
+    assert!(cluster.operate("chains").unwrap().contains("prefix \"settled:1\": chain 2"));
+    let keys = Vec::from_iter(expected.keys().cloned());
+    assert!(content(&cluster, 1, &keys) == expected);
+    cluster.operate("chains remove 2").unwrap();
+    assert!(content(&cluster, 0, &keys) == expected);
+}
+
+/// Starts an archive of two chains of one node, and checks the keys at the first.
+fn two_chains(unpack: fn(&Path)) -> (Cluster, Content) {
     let cluster = Cluster::set_up(Setup {
         options: &["--nodes", "2", "--chains", "2"],
         before_start: Some(unpack),
@@ -316,6 +332,12 @@ fn finishes_its_move(unpack: fn(&Path)) -> Cluster {
     let expected: Content = expected.map(|(key, mut may)| (key, may.remove(0))).collect();
     let keys: Vec<_> = expected.keys().cloned().collect();
     assert!(keys.len() > 100 && content(&cluster, 0, &keys) == expected);
+    (cluster, expected)
+}
+
+fn finishes_its_move(unpack: fn(&Path)) -> Cluster {
+    let (cluster, expected) = two_chains(unpack);
+    let keys = Vec::from_iter(expected.keys().cloned());
     eventually("the move ends", || {
         cluster.operate("chains").unwrap().contains("prefix \"settled:\": chain 2")
     });

@@ -24,6 +24,9 @@ of `STRINGS` in the same way, and `moment` is what `chainring backup` wrote of t
 From format 7 on, the archive `moves` has two chains of one node, with the keys of `settled()`. Some
 have moved, and the nodes were killed while the others were moving. From feature level 4 on, chain 2
 also has a copy of a function from chain 1.
+
+From version 0.1.11 on, the archive `added` has a chain of one node, and a second one that
+`chains add` has added. Some keys of `settled()` have moved to that.
 """
 
 import json
@@ -230,10 +233,12 @@ class Cluster:
         self.program, self.file = program, directory / "cluster.toml"
         make = [program, "cluster", protocol, "--only-init", "--resp-port", "0", "--dir"]
         subprocess.run([*make, directory, *options], check=True, stdout=subprocess.DEVNULL)
-        text = self.file.read_text().replace("[[node]]", TIMEOUTS + "[[node]]", 1)
-        self.file.write_text(text)
-        self.ports = [int(port) for port in re.findall(r'resp = ".*:(\d+)"', text)]
+        self.file.write_text(self.file.read_text().replace("[[node]]", TIMEOUTS + "[[node]]", 1))
         self.nodes: dict[int, subprocess.Popen[bytes]] = {}
+
+    @property
+    def ports(self) -> list[int]:
+        return [int(port) for port in re.findall(r'resp = ".*:(\d+)"', self.file.read_text())]
 
     def start(self, *nodes: int) -> None:
         for node in nodes:
@@ -357,6 +362,25 @@ def make_moves(program: str, label: str) -> None:
         pack(Path(name), f"moves-{label}", {key: [value] for key, value in settled().items()})
 
 
+def make_added(program: str, label: str) -> None:
+    with tempfile.TemporaryDirectory() as name:
+        cluster = Cluster(program, "chain", Path(name), "--nodes", "1")
+        config = ["--config", str(cluster.file)]
+        try:
+            cluster.start(1)
+            for key, value in settled().items():
+                connect(cluster.ports[0]).set(key, value)
+            subprocess.run([program, "chains", "add", *config, "--nodes", "1"], check=True)
+            cluster.start(2)
+            files = [cluster.file.with_name(f"node-{node}") / "level" for node in cluster.nodes]
+            until("the level is in use", lambda: all(has_level(file, 4) for file in files))
+            move = [program, "chains", "move", *config, "--to", "2", "--force"]
+            subprocess.run([*move, "--prefix", "settled:1"], check=True)
+        finally:
+            cluster.kill(*cluster.nodes)
+        pack(Path(name), f"added-{label}", {key: [value] for key, value in settled().items()})
+
+
 def pack(directory: Path, name: str, expected: Expected) -> None:
     archive = Path(__file__).resolve().with_name(f"{name}.tar.xz")
     keys = {
@@ -382,6 +406,9 @@ def main() -> None:
         make(program, protocol, label, previous[0] if previous else None)
     if int(label.partition("-")[0]) >= 7:
         make_moves(program, label)
+    version = subprocess.check_output([program, "-V"], text=True).split()[1]
+    if [int(part) for part in version.split(".")] >= [0, 1, 11]:
+        make_added(program, label)
 
 
 if __name__ == "__main__":
