@@ -330,12 +330,18 @@ fn an_interrupted_import_is_not_repeated_while_its_node_is_paused() {
     new.process(0).signal(Signal::STOP);
     drop(first);
 
+    let risk = "node 1 may still have its writes";
     let refusal = new.operate(&import).unwrap_err();
-    assert!(refusal.contains("nothing was imported: node 1 may have the writes"), "{refusal}");
+    assert!(refusal.contains("nothing was imported") && refusal.contains(risk), "{refusal}");
     assert!(answer::<u32>(|| redis::cmd("DBSIZE").query(&mut connection)) < LISTS);
     new.kill(0);
-    new.operate(&import).unwrap();
+    assert!(!new.operate(&import).unwrap().contains(risk));
     assert_restored(&mut connection);
+
+    let forwarded = with_forwarder(&new, 0);
+    let warned = output(chainring().args(import.split(' ')).arg("--config").arg(forwarded));
+    let said = String::from_utf8(warned.stderr).unwrap();
+    assert!(warned.status.success() && said.contains(risk), "{said}");
 }
 
 #[test]

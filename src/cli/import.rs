@@ -198,8 +198,17 @@ fn follow(
         let has_keys = has_keys(&mut connection, &(0..DATABASES).collect());
         Ok(has_keys.map_err(|it| explain(&it))? || has_functions(&mut connection)?)
     };
-    let (target, seen) = (Target::connect(cluster.clone(), map)?, handover::Seen::default());
+    let target = Target::connect(cluster.clone(), map)?;
+    // No plain import begins beside an unfinished one, so resuming that needs no check.
+    if !target.states().iter().any(|it| it.is_unfinished()) {
+        refuse_paused_nodes(&cluster)?;
+    }
+    let seen = handover::Seen::default();
     Follower { source, target, longest, partial, replace, has_data, seen, snapshots: 0 }.run()
+}
+
+fn refuse_paused_nodes(cluster: &ClusterFile) -> Result<(), String> {
+    fence::refuse_paused_nodes(cluster).map_err(|why| format!("nothing was imported: {why}"))
 }
 
 fn check_can_follow(server: &mut Server, protocol: Protocol) -> Result<(), String> {
@@ -251,7 +260,7 @@ fn import(
     backup: &mut Backup,
     contents: &Contents,
 ) -> Result<ExitCode, String> {
-    fence::refuse_paused_nodes(&cluster).map_err(|why| format!("nothing was imported: {why}"))?;
+    refuse_paused_nodes(&cluster)?;
     let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
     if contents.logged == 0 && cluster.protocol == Protocol::Chain {
         // A plain import needs neither the permissions nor the feature level to read the state.

@@ -61,6 +61,24 @@ fn a_resumed_import_knows_what_its_snapshot_left_out() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn beside_a_paused_node_an_import_is_resumed_but_does_not_begin() {
+    if !has_tool("redis-server", &["--version"]) {
+        return;
+    }
+    let cluster = Cluster::start(3);
+    cluster.until_newest_level();
+    let redis = source(&cluster);
+    cluster.process(2).signal(Signal::STOP);
+    let refused = Import::start(&redis, &cluster, "--follow");
+    assert!(!refused.says("node 3 may still have its writes").succeeds());
+    cluster.process(2).signal(Signal::CONT);
+    Import::start(&redis, &cluster, "--follow").says("Caught up");
+    cluster.process(2).signal(Signal::STOP);
+    Import::start(&redis, &cluster, "--follow").says("Resuming");
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn an_empty_server_in_place_of_the_source_deletes_nothing() {
     let Some((mut redis, cluster)) = set_up("1") else { return };
     let connection = &mut cluster.connect(0);

@@ -192,39 +192,51 @@ fn await_node(cluster: &ClusterFile, node: &NodeConfig, begun: Option<u64>) -> R
     }
 }
 
-/// Refuses to begin while a node's process is paused, since it may have the last commands of an
-/// earlier run. A node that cannot be reached gets only a warning: its machine may be down.
-pub fn refuse_paused_nodes(cluster: &ClusterFile) -> Result<(), String> {
-    let check = |_, node: &NodeConfig| {
-        let began = Instant::now();
-        let connected = way::connect(cluster, node, PATIENCE)?;
-        let Err(error) = connected.and_then(|mut it| command("STATUS").exec(&mut it)) else {
-            if began.elapsed() >= LATE {
-                sleep(cluster.tuning().deadline(cluster));
-            }
-            return Ok(());
-        };
-        let Failure { cause, why } = Failure::of(cluster, node, &error);
-        let risk = format!("node {} may have the writes of an interrupted run ({why})", node.id);
-        match cause {
-            Cause::Silent => return Err(format!("{risk}. Let it run or kill it, and try again")),
-            Cause::NoRoute => {
-                show!("warning: {risk}. If so, keep clients away until it is back.\n")
-            }
-            _ => {}
-        }
-        Ok(())
-    };
-    way::for_each(cluster, check).into_iter().collect()
-}
-
-/// Returns whether the node's own port refuses connections. A forwarder may refuse them for a node
-/// that hangs.
+/// Returns whether the node's own port refuses connections.
 fn has_no_process(cluster: &ClusterFile, node: &NodeConfig) -> bool {
     let is_refusal = |error| Failure::of(cluster, node, &error).cause == Cause::NotListening;
-    let Addresses { resp, resp_listen, .. } = cluster.tuning().addresses(node);
-    resp_listen.is_none_or(|listen| resp.socket() == Some(listen))
+    !has_forwarder(cluster, node)
         && way::connect(cluster, node, PATIENCE).is_ok_and(|it| it.is_err_and(is_refusal))
+}
+
+/// Returns whether a node is behind a forwarder, which may refuse connections while it hangs.
+fn has_forwarder(cluster: &ClusterFile, node: &NodeConfig) -> bool {
+    let Addresses { resp, resp_listen, .. } = cluster.tuning().addresses(node);
+    resp_listen.is_some_and(|listen| resp.socket() != Some(listen))
+}
+
+/// Refuses to begin while a node's process is paused, since it may have the last commands of an
+/// earlier run. A node that may just as well be down gets only a warning.
+pub fn refuse_paused_nodes(cluster: &ClusterFile) -> Result<(), String> {
+    way::for_each(cluster, |_, node| refuse_paused_node(cluster, node)).into_iter().collect()
+}
+
+fn refuse_paused_node(cluster: &ClusterFile, node: &NodeConfig) -> Result<(), String> {
+    let began = Instant::now();
+    let connected = way::connect(cluster, node, PATIENCE)?;
+    let answer = connected.and_then(|mut connection| command("STATUS").exec(&mut connection));
+    let failure = answer.err().map(|error| Failure::of(cluster, node, &error));
+    let Some(Failure { cause, why }) = failure.filter(|it| !it.cause.is_refusal()) else {
+        if began.elapsed() >= LATE {
+            sleep(cluster.tuning().deadline(cluster));
+        }
+        return Ok(());
+    };
+    let risk = format!(
+        "if an earlier import or restore was interrupted, node {} may still have its writes ({why})",
+        node.id
+    );
+    match cause {
+        Cause::Silent => {
+            return Err(format!("{risk}. Let that node run or kill it, and try again"));
+        }
+        Cause::NotListening if !has_forwarder(cluster, node) => {}
+        _ => show!(
+            "warning: {risk}. In that case, keep clients away until that node is killed or \
+             `status` says HEALTHY.\n"
+        ),
+    }
+    Ok(())
 }
 
 impl Fence {
