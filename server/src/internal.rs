@@ -1,7 +1,6 @@
 //! What only the `chainring` program needs. Any release may change or remove it.
 
 pub use crate::config::cluster_file::ClusterFile;
-pub use crate::config::units::parse_size;
 pub use crate::config::user::user_table;
 pub use crate::members::remote::{Unconfirmed, relay_members, tell_members};
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use toml::Spanned;
 
 /// Returns the bytes of a size such as `64 MiB`, in the file or on the command line.
-pub fn parse_size(text: &str) -> Option<u64> {
+pub(crate) fn parse_size(text: &str) -> Option<u64> {
     // A size that was copied from a page may have a no-break space.
     let spelled = text.to_lowercase().replace(char::is_whitespace, " ").replace("bytes", "b");
     spelled.parse::<ByteSize>().ok().map(|size| size.as_u64())

@@ -2,7 +2,6 @@
 
 use crate::cli::common::arguments::seconds;
 use bytesize::ByteSize;
-use chainring::internal::parse_size;
 use clap::Args;
 use std::time::{Duration, Instant};
 
@@ -72,7 +71,8 @@ impl Limits {
 }
 
 fn size(text: &str) -> Result<ByteSize, &'static str> {
-    let size = parse_size(text).map(ByteSize).filter(|size| *size >= ByteSize::mb(1));
+    let text = text.replace(char::is_whitespace, " ");
+    let size = text.parse().ok().filter(|size| *size >= ByteSize::mb(1));
     size.ok_or("write a size of at least 1MB with its unit, such as 500MiB or 8GiB")
 }
 

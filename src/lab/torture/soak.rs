@@ -13,6 +13,10 @@ pub const CLIENTS: u64 = 3;
 /// How long a key lives, in seconds.
 const LIFETIME: u64 = 120;
 
+/// The size of scripts, messages and some keys. It fills the nodes' bounded caches of those within
+/// about ten minutes, so that later growth is not theirs.
+const FILLING_BYTES: usize = 32 << 10;
+
 /// How many backups in a row may fail, since faults and moves end them. Writes get as long.
 const PATIENCE: u32 = 4;
 
@@ -75,12 +79,13 @@ fn write_and_read(session: &mut Session<'_>, key: &str) -> bool {
 
 /// Returns commands of a chain that add `name` somewhere, and remove what has aged.
 fn others(name: &str, round: u64) -> Vec<Cmd> {
+    let long = name.repeat(FILLING_BYTES / name.len());
     let lines = match round % 6 {
-        0 => format!("HSETEX soak:hash EX {LIFETIME} FIELDS 1 {name} {round}"),
+        0 => format!("HSETEX soak:hash EX {LIFETIME} FIELDS 1 {name} {round};SET {long} 1 EX 1"),
         1 => format!("ZADD soak:scores {round} {name};ZREMRANGEBYRANK soak:scores 0 -2000"),
-        2 => format!("XADD soak:stream MAXLEN 2000 * name {name};PUBLISH {name} {round}"),
+        2 => format!("XADD soak:stream MAXLEN 2000 * name {name};PUBLISH {name} {long}"),
         3 => format!("LPUSH soak:list {name};LTRIM soak:list 0 2000;BLPOP {name}:none 0.01"),
-        4 => format!("EVAL redis.call('DEL',KEYS[1])return'{name}' 1 {name}"),
+        4 => format!("EVAL redis.call('DEL',KEYS[1])return#'{long}' 1 {name}"),
         _ => format!("SCAN 0 MATCH {name}*;WATCH {name};UNWATCH"),
     };
     let command = |line: &str| {
