@@ -8,6 +8,7 @@ use super::site::{Site, TICK};
 use super::writers;
 use crate::cli::common::file::{self, CLUSTER_FILE};
 use crate::lab::torture::workloads::session::Session;
+use chainring::config::NodeConfig;
 use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{self, Child, ExitStatus};
@@ -271,7 +272,7 @@ pub fn install_added(site: &Site<'_>, from: Host, is_chain: bool) -> Option<u32>
             true => !node.joins && node.chain > site.first_chains && !is_here,
             false => is_here,
         };
-        if is_meant && !site.record().nodes.contains_key(&node.id) {
+        if is_meant && is_new(site, node) {
             match site.install(node, from) {
                 Ok(()) => added = Some(node.id),
                 Err(why) => {
@@ -281,4 +282,13 @@ pub fn install_added(site: &Site<'_>, from: Host, is_chain: bool) -> Option<u32>
         }
     }
     added
+}
+
+/// Returns whether a node has never been installed, and its host has had no later one. An old file
+/// may still list the nodes of a chain that was removed before they started.
+fn is_new(site: &Site<'_>, node: &NodeConfig) -> bool {
+    let host = Host::with_address(node.udp);
+    let record = site.record();
+    let mut later = record.nodes.range(node.id..);
+    !later.any(|(id, other)| *id == node.id || Some(other.host) == host)
 }
