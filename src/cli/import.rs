@@ -199,7 +199,7 @@ fn follow(
         Ok(has_keys.map_err(|it| explain(&it))? || has_functions(&mut connection)?)
     };
     let target = Target::connect(cluster.clone(), map)?;
-    // No plain import begins beside an unfinished one, so resuming that needs no check.
+    // An unfinished import was checked when it began, and its own late batches have no effect.
     if !target.states().iter().any(|it| it.is_unfinished()) {
         refuse_paused_nodes(&cluster)?;
     }

@@ -199,7 +199,7 @@ fn has_no_process(cluster: &ClusterFile, node: &NodeConfig) -> bool {
         && way::connect(cluster, node, PATIENCE).is_ok_and(|it| it.is_err_and(is_refusal))
 }
 
-/// Returns whether a node is behind a forwarder, which may refuse connections while it hangs.
+/// Returns whether a node may be behind a forwarder, which can refuse connections while it hangs.
 fn has_forwarder(cluster: &ClusterFile, node: &NodeConfig) -> bool {
     let Addresses { resp, resp_listen, .. } = cluster.tuning().addresses(node);
     resp_listen.is_some_and(|listen| resp.socket() != Some(listen))
