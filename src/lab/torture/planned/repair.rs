@@ -4,7 +4,7 @@
 use super::commands::{self, SAVED, install_added, without_majority};
 use super::faults;
 use super::files;
-use super::hosts::Host;
+use super::hosts::{Host, control};
 use super::judges::{self, CALM, STEADY};
 use super::monitor::{self, LOOK};
 use super::plan::{self, Action, Maintenance};
@@ -204,6 +204,10 @@ fn heal(site: &Site<'_>, judge: Judge, when: &str) -> Result<bool, String> {
         if status.contains("may have moved to chain") {
             give_up_removed_chain(site, host)?;
         }
+        if status.contains("synchronize the machines' clocks") {
+            site.note("the clocks are synchronized");
+            Host::all().try_for_each(|host| control(&format!("clock-offset {host} +0s")))?;
+        }
         resolve_number(site, &status)?;
         thread::sleep(if refusal.is_some() { 3 * AGAIN } else { AGAIN });
     }
@@ -266,12 +270,15 @@ fn join(site: &Site<'_>, from: Host, options: &str) -> Result<(), String> {
     commands::run(site, host, &line).map(drop)
 }
 
-/// Follows the manual where a recovered chain waits for one whose removal it has missed.
+/// Follows the manual where a recovered chain waits for one whose removal it has missed. Only the
+/// last chain can be removed, so later ones go first.
 fn give_up_removed_chain(site: &Site<'_>, host: Host) -> Result<(), String> {
     let newest = site.record().nodes.values().map(|node| node.chain).max().unwrap_or(1);
-    if site.record().listed().all(|(_, node)| node.chain != newest) {
-        commands::run(site, host, "recover --accept-loss --yes")?;
-        commands::run(site, host, &format!("chains remove {newest}"))?;
+    let is_removed = |chain: &u32| site.record().listed().all(|(_, node)| node.chain != *chain);
+    let Some(removed) = (1..=newest).find(is_removed) else { return Ok(()) };
+    commands::run(site, host, "recover --accept-loss --yes")?;
+    for chain in (removed..=newest).rev() {
+        commands::run(site, host, &format!("chains remove {chain}"))?;
     }
     Ok(())
 }
