@@ -3,7 +3,9 @@
 use crate::any_node::ask;
 use crate::batches::client::Client;
 use crate::harness::keys::{PASSWORD, user};
-use crate::harness::{Cluster, Protocol, Setup, answer, chainring, eventually, output, run, start};
+use crate::harness::{
+    Cluster, Process, Protocol, Setup, answer, chainring, eventually, output, run, start,
+};
 use chainring_client::Connection;
 use redis::Commands;
 use rustix::process::Signal;
@@ -149,9 +151,7 @@ fn a_restore_that_resumes_after_another_one_undoes_no_write() {
     let words = ["restore", &backup, "--into", &new.file().display().to_string()];
     let mut first = start(chainring().args(words), &new.dir.path().join("first"));
     let mut connection = new.connect(0);
-    while answer::<u32>(|| redis::cmd("DBSIZE").query(&mut connection)) < 100 {
-        assert!(first.0.try_wait().unwrap().is_none(), "it has ended before its pause");
-    }
+    await_some_keys(&mut first, &mut connection);
     first.signal(Signal::STOP);
     let marks: Vec<String> = answer(|| connection.keys("chainring:restoring:*:running"));
     // That spares the 20 s after which the mark expires.
@@ -195,6 +195,12 @@ fn with_forwarder(cluster: &Cluster, node: usize) -> PathBuf {
     path
 }
 
+fn await_some_keys(writer: &mut Process, watcher: &mut Connection) {
+    while answer::<u32>(|| redis::cmd("DBSIZE").query(watcher)) < 100 {
+        assert!(writer.0.try_wait().unwrap().is_none(), "it has ended before the fault");
+    }
+}
+
 /// Runs a restore, with a fault once it has written some keys. Returns what it has said.
 fn with_fault(
     restore: &mut Command,
@@ -203,9 +209,7 @@ fn with_fault(
 ) -> Result<String, String> {
     let log = tempfile::NamedTempFile::new().unwrap();
     let mut restore = start(restore, log.path());
-    while answer::<u32>(|| redis::cmd("DBSIZE").query(watcher)) < 100 {
-        assert!(restore.0.try_wait().unwrap().is_none(), "it has ended before the fault");
-    }
+    await_some_keys(&mut restore, watcher);
     fault();
     let has_succeeded = restore.0.wait().unwrap().success();
     let said = fs::read_to_string(log.path()).unwrap();
@@ -294,21 +298,43 @@ fn a_restore_that_loses_a_connection_waits_for_no_other_node() {
     assert_restored(&mut connection);
 }
 
+/// The login of a user who may write only some keys, and whose restores thus get no entry.
+const APP: [(&str, &str); 2] = [("CHAINRING_USER", "app"), ("CHAINRING_PASSWORD", PASSWORD)];
+
+/// Returns a cluster with the user of [`APP`], and a connection to node 3 that may do everything.
+fn with_app() -> (Cluster, Connection) {
+    let cluster = Cluster::start(3);
+    user(&cluster.file(), "root", &[]);
+    user(&cluster.file(), "app", &["--keys", "k*"]);
+    let log_in = |node: usize, name: &str| {
+        let mut connection = cluster.connect(node);
+        redis::cmd("AUTH").arg(name).arg(PASSWORD).exec(&mut connection).map(|()| connection)
+    };
+    eventually("the users are there", || (0..3).all(|node| log_in(node, "app").is_ok()));
+    let connection = log_in(2, "root").unwrap();
+    (cluster, connection)
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_restore_without_an_entry_in_the_metadata_does_not_begin_beside_a_paused_node() {
+    let old = backup_of_lists();
+    let (new, mut connection) = with_app();
+    new.process(1).signal(Signal::STOP);
+    let mut restore = restore(&old, &new.file());
+    restore.envs(APP);
+    let refusal = refusal_of(restore);
+    assert!(refusal.contains("node 2 may still have its writes"), "{refusal}");
+    assert_eq!(answer::<u32>(|| redis::cmd("DBSIZE").query(&mut connection)), 0);
+}
+
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_restore_without_an_entry_in_the_metadata_waits_for_its_lost_node_too() {
     let old = backup_of_lists();
-    let mut new = Cluster::start(3);
-    user(&new.file(), "root", &[]);
-    user(&new.file(), "app", &["--keys", "k*"]);
-    let log_in = |node: usize, name: &str| {
-        let mut connection = new.connect(node);
-        redis::cmd("AUTH").arg(name).arg(PASSWORD).exec(&mut connection).map(|()| connection)
-    };
-    eventually("the users are there", || (0..3).all(|node| log_in(node, "app").is_ok()));
-    let mut connection = log_in(2, "root").unwrap();
+    let (mut new, mut connection) = with_app();
     let mut restore = restore(&old, &with_forwarder(&new, 0));
-    restore.envs([("CHAINRING_USER", "app"), ("CHAINRING_PASSWORD", PASSWORD)]);
+    restore.envs(APP);
     let said = with_fault(&mut restore, &mut connection, || new.kill(0)).unwrap_err();
     assert!(said.contains("may not write all keys"), "{said}");
     assert!(said.contains("node 1 may still have writes"), "{said}");
@@ -324,9 +350,7 @@ fn an_interrupted_import_is_not_repeated_while_its_node_is_paused() {
     let mut first = chainring();
     first.args(import.split(' ')).arg("--config").arg(new.file());
     let mut first = start(&mut first, &new.dir.path().join("first"));
-    while answer::<u32>(|| redis::cmd("DBSIZE").query(&mut connection)) < 100 {
-        assert!(first.0.try_wait().unwrap().is_none(), "it has ended before the pause");
-    }
+    await_some_keys(&mut first, &mut connection);
     new.process(0).signal(Signal::STOP);
     drop(first);
 
