@@ -2,6 +2,7 @@
 //! messages, and publishes its version.
 
 mod silences;
+mod stall;
 
 use super::context::{Context, Operate};
 use super::members::{MetadataStore, load_metadata, note, save_metadata};
@@ -10,14 +11,15 @@ use crate::config::{Cluster, NodeConfig};
 use chainring_commands::Level;
 use chainring_model::coordinator::{MsgOf, View as _};
 use chainring_model::internal::metadata::{
-    Group, Metadata, MetadataActor, Observed, Timer, Voters,
+    Goal, Group, Metadata, MetadataActor, Observed, Operations, Timer, Voters,
 };
 use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
 use silences::Silences;
+use stall::Stall;
 use stateright::actor::{Actor as _, Command, Id, Out};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -121,6 +123,7 @@ struct Host<'a, P: Operate> {
     own: VecDeque<Msg>,
     rounds: usize,
     silences: Silences,
+    stall: Stall,
 }
 
 impl<'a, P: Operate> Host<'a, P> {
@@ -131,6 +134,7 @@ impl<'a, P: Operate> Host<'a, P> {
             own: VecDeque::new(),
             rounds: 0,
             silences: Silences::default(),
+            stall: Stall::new(&node.with_roster(|cluster| cluster.timeouts.views())),
         }
     }
 
@@ -150,14 +154,12 @@ impl<'a, P: Operate> Host<'a, P> {
         let own = &self.node.node;
         self.silences.hear(own.coordinator_actor());
         let silent = self.silences.silent(&listed, self.node.answering());
-        let of_chain = self.node.with_roster(|cluster| cluster.coordinator_actors(own.chain));
-        let unsteady = self.silences.unsteady(&of_chain, &silent, Instant::now());
         let observed = Observed {
             nodes,
             removed,
             cluster_mode: members.file_has_cluster_mode(),
             coordinators: self.coordinators().unwrap_or_default(),
-            group: self.node.group(silent.clone()).map(|group| Group { unsteady, ..group }),
+            group: self.group(&silent, operations),
             silent,
             awaited: self.silences.awaited.clone(),
             commands: members.metadata.requests(),
@@ -166,6 +168,19 @@ impl<'a, P: Operate> Host<'a, P> {
         let in_turn = Vec::from_iter(listed.get(self.rounds % listed.len().max(1)).copied());
         let is_sealed = self.node.with_roster(|cluster| cluster.sealed);
         Actor::new(observed, if is_sealed { in_turn } else { listed })
+    }
+
+    /// Returns what the node knows of its chain or ring, with what it has seen in earlier rounds.
+    fn group(&mut self, silent: &BTreeSet<Id>, operations: &Operations) -> Option<Group> {
+        let own = &self.node.node;
+        let now = Instant::now();
+        let of_chain = self.node.with_roster(|cluster| cluster.coordinator_actors(own.chain));
+        let unsteady = self.silences.unsteady(&of_chain, silent, now);
+        let group = self.node.group(silent.clone())?;
+        let leave = Goal::Leave(own.coordinator_actor());
+        let has_operation = operations.running.iter().any(|it| it.goal == leave);
+        let least = self.stall.least(&group, has_operation, now);
+        Some(Group { unsteady, least, ..group })
     }
 
     /// Returns the nodes that are to be the voters, unless the node has only a placeholder view.

@@ -1,0 +1,105 @@
+//! Notices that the coordinators do not remove a member that has an order to leave.
+//!
+//! Such a member sends no heartbeats. Coordinators that suspect every member assume that they are
+//! cut off, and propose nothing. So if all members have that order, their chain has none to spare,
+//! however long it is. Operations agree on who may go, but `CHAINRING LEAVE` has no operation.
+
+use chainring_model::coordinator::Timeouts;
+use chainring_model::internal::metadata::Group;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long coordinators may need for a decision, if their ballots have backed off.
+const DECISION: Duration = Duration::from_secs(4);
+
+/// A node whose rounds are further apart has been paused, and may have missed its removal.
+const PAUSE: Duration = Duration::from_secs(2);
+
+/// How long this node has waited for its removal.
+pub(super) struct Stall {
+    /// The longest that a removal takes.
+    patience: Duration,
+    wait: Option<Wait>,
+}
+
+/// The first and the last round of a wait in one view.
+#[derive(Clone, Copy)]
+struct Wait {
+    epoch: u64,
+    first: Instant,
+    last: Instant,
+}
+
+impl Stall {
+    pub fn new(timeouts: &Timeouts) -> Self {
+        let suspicion = timeouts.suspect.end * (1 << timeouts.doublings);
+        Stall { patience: suspicion + timeouts.grant + DECISION, wait: None }
+    }
+
+    /// Returns how many members must remain: all, once this node's removal is overdue. Only the
+    /// time counts in which it hears most coordinators, since it would miss a new view otherwise.
+    pub fn least(&mut self, group: &Group, has_operation: bool, now: Instant) -> usize {
+        let Group { epoch, coordinators, silent, .. } = group;
+        let is_waiting = group.is_leaving
+            && !group.serves_while_leaving
+            && !has_operation
+            && coordinators.difference(silent).count() * 2 > coordinators.len();
+        let earlier = self.wait.filter(|it| it.epoch == *epoch && now - it.last <= PAUSE);
+        let first = earlier.map_or(now, |it| it.first);
+        self.wait = is_waiting.then_some(Wait { epoch: *epoch, first, last: now });
+        match is_waiting && now - first >= self.patience {
+            true => group.least.max(group.members.len()),
+            false => group.least,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stateright::actor::Id;
+    use std::collections::BTreeSet;
+
+    fn ids(nodes: &[usize]) -> BTreeSet<Id> {
+        nodes.iter().copied().map(Id::from).collect()
+    }
+
+    fn leaving() -> Group {
+        let group = Group { least: 2, is_leaving: true, ..Group::default() };
+        Group { members: ids(&[1, 2, 3]), coordinators: ids(&[4, 5, 6]), ..group }
+    }
+
+    /// Returns the result of a round after those of the seconds 0 to 8. `between` is the group in
+    /// the seconds 4 and 5, without which the node is paused then.
+    fn least_after(between: Option<Group>, has_operation: bool) -> usize {
+        let mut stall = Stall::new(&Timeouts::default());
+        let start = Instant::now();
+        let at = |second| start + Duration::from_secs(second);
+        for second in 0..9 {
+            let group = if matches!(second, 4 | 5) { between.clone() } else { Some(leaving()) };
+            let least = group.map(|group| stall.least(&group, has_operation, at(second)));
+            assert!(second > 6 || least != Some(3), "it is too early in second {second}");
+        }
+        stall.least(&leaving(), has_operation, at(9))
+    }
+
+    #[test]
+    fn no_member_is_spare_once_a_removal_without_an_operation_is_overdue() {
+        assert_eq!(least_after(Some(leaving()), false), 3);
+        assert_eq!(least_after(Some(Group { silent: ids(&[4]), ..leaving() }), false), 3);
+        assert_eq!(least_after(Some(leaving()), true), 2);
+    }
+
+    #[test]
+    fn the_wait_starts_over_after_any_interruption() {
+        for between in [
+            None,
+            Some(Group { is_leaving: false, ..leaving() }),
+            Some(Group { serves_while_leaving: true, ..leaving() }),
+            Some(Group { epoch: 1, ..leaving() }),
+            Some(Group { silent: ids(&[4, 5]), ..leaving() }),
+        ] {
+            assert_eq!(least_after(between.clone(), false), 2, "{between:?}");
+        }
+    }
+}
