@@ -4,13 +4,16 @@ use super::files;
 use super::hosts::{Host, control};
 use super::monitor::PATIENCE;
 use super::plan::{Control, Fault, Maintenance};
-use super::record::{self, Command, LONG_DELAY, MTU_BELOW_QUIC, Span, Target};
+use super::record::{self, Command, LONG_DELAY, MTU_BELOW_QUIC, Span, TELL_TO_LEAVE, Target};
 use super::site::Site;
 use crate::cli::common::file::CLUSTER_FILE;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+/// How long a member that is told to leave may wait for its removal, without a lease.
+const LEAVING: Duration = Duration::from_secs(7);
 
 /// Injects a fault, and ends it after it has lasted, or else at `end`.
 pub fn inject(
@@ -71,8 +74,18 @@ pub fn perform(site: &Site<'_>, task: &Maintenance, text: &str) -> Result<(), St
         Maintenance::Edit(hosts, setting) => (hosts.iter())
             .filter(|host| host.path(CLUSTER_FILE).exists())
             .try_for_each(|host| files::edit(*host, setting)),
+        Maintenance::TellToLeave(host) => tell_to_leave(site, *host),
     };
     site.note(&done.map_or_else(|why| format!("skipped, since {why}: {text}"), |()| text.into()));
+    Ok(())
+}
+
+fn tell_to_leave(site: &Site<'_>, host: Host) -> Result<(), String> {
+    let node = site.with(host, |it| it.node.clone()).ok_or("that host has no node")?;
+    chainring_client::connect(node.resp, PATIENCE)
+        .and_then(|mut it| redis::cmd("CHAINRING").arg("LEAVE").exec(&mut it))
+        .map_err(|why| format!("its node does not take the order ({why})"))?;
+    record(site, TELL_TO_LEAVE, Target::Process(host), || std::thread::sleep(LEAVING));
     Ok(())
 }
 

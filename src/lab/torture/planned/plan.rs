@@ -173,8 +173,13 @@ impl Control {
 pub enum Maintenance {
     Erase(Host),
     Upgrade(Host),
-    CopyFile { from: Host, to: Host },
+    CopyFile {
+        from: Host,
+        to: Host,
+    },
     Edit(Vec<Host>, Box<Setting>),
+    /// Sends `CHAINRING LEAVE`, which has none of the checks of the command `leave`.
+    TellToLeave(Host),
 }
 
 /// An operator's command, in whose words `id(HOST)` stands for the number of that host's node.
@@ -319,6 +324,7 @@ fn action(words: &[&str]) -> Result<Action, String> {
         }
         ["erase", host] => Maintenance::Erase(host.parse()?),
         ["upgrade", host] => Maintenance::Upgrade(host.parse()?),
+        ["tell-to-leave", host] => Maintenance::TellToLeave(host.parse()?),
         ["copy-file", from, to] => Maintenance::CopyFile { from: from.parse()?, to: to.parse()? },
         ["edit", which, key, "=", value] => {
             Maintenance::Edit(hosts(which)?, setting(key, value)?.into())

@@ -109,6 +109,9 @@ pub const MTU_BELOW_QUIC: &str = "mtu-below-quic";
 /// The kind of a fault that makes a round trip take about as long as the monitor waits, or longer.
 pub const LONG_DELAY: &str = "long-delay";
 
+/// The kind under which a `CHAINRING LEAVE` is recorded among the faults.
+pub const TELL_TO_LEAVE: &str = "tell-to-leave";
+
 #[derive(Clone, Debug)]
 pub struct Fault {
     /// The first word of its line, [`MTU_BELOW_QUIC`] or [`LONG_DELAY`].
@@ -248,6 +251,16 @@ impl Record {
     /// Lists the nodes that are in the cluster now.
     pub fn listed(&self) -> impl Iterator<Item = (u32, &Node)> {
         self.nodes.iter().filter(|(_, it)| !it.listed.has_ended()).map(|(id, node)| (*id, node))
+    }
+
+    /// Returns whether a node has taken a `CHAINRING LEAVE` by this time.
+    pub fn was_told_to_leave(&self, node: &Node, by: Duration) -> bool {
+        let mut orders = self.faults.iter().filter(|it| it.kind == TELL_TO_LEAVE);
+        orders.any(|Fault { target, span, .. }| {
+            *target == Target::Process(node.host)
+                && node.listed.contains(span.began)
+                && span.began <= by
+        })
     }
 
     pub fn has_served(&self, node: u32, span: Span) -> bool {

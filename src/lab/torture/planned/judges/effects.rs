@@ -68,7 +68,7 @@ fn check_node(record: &Record, id: u32, node: &Node) -> Option<String> {
         Some(last) if (asks(last) == Some(Wish::In)) != is_member => {
             format!("a command has no effect: {last}")
         }
-        None if taken.is_empty() && !is_member => {
+        None if taken.is_empty() && !is_member && !record.was_told_to_leave(node, record.ended) => {
             format!("a node is out, which no accepted command asked for: node {id}")
         }
         _ => return None,

@@ -217,14 +217,21 @@ pub fn is_healthy_only_if_serving(record: &Record) -> Vec<Option<String>> {
     };
     let check = |span: Span| {
         let mut nodes = record.nodes.iter().filter(|(_, node)| has_to_serve(record, node, span));
-        let (id, _) =
-            nodes.find(|(id, _)| !record.has_served(**id, span) && !is_taken_out(**id))?;
+        let is_excused = |id: u32| is_taken_out(id) || has_left_on_order(record, id, span);
+        let (id, _) = nodes.find(|(id, _)| !record.has_served(**id, span) && !is_excused(**id))?;
         let (faults, time) = (record.beside(span), span.began + STEADY);
         Some(format!(
             "a node does not serve while HEALTHY, beside {faults}: node {id}, at {time:.1?}"
         ))
     };
     steady_verdicts(record, record.ended).into_iter().map(check).collect()
+}
+
+/// Returns whether a node is outside its chain after a `CHAINRING LEAVE`.
+fn has_left_on_order(record: &Record, id: u32, span: Span) -> bool {
+    let node = &record.nodes[&id];
+    let mut views = record.views_during(node.chain, span).into_iter().flatten();
+    record.was_told_to_leave(node, span.ended) && views.any(|view| !view.members.contains(&id))
 }
 
 fn has_to_serve(record: &Record, node: &Node, span: Span) -> bool {
