@@ -79,6 +79,7 @@ fn ask_for_report(site: &Site<'_>, connection: &mut Connection) -> Option<()> {
     let read = |actor: &str| view(&record, &status[actor]["view"], &status["replica"]);
     let own = read("replica")?;
     let newest = read("coordinator").filter(|it| it.epoch > own.epoch).unwrap_or(own.clone());
+    record.epochs.entry(id).or_default().entry(newest.epoch).or_insert(site.now());
     if record.view(chain).is_none_or(|known| known.epoch < newest.epoch) {
         let View { epoch, members, coordinators, .. } = &newest;
         site.note(&format!("chain {chain} has view {epoch}: {members:?}, by {coordinators:?}"));

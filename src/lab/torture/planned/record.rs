@@ -192,6 +192,8 @@ pub struct Record {
     pub expectations: Vec<(Expectation, Span)>,
     /// The views of each chain, with the times at which they were first seen. Epochs rise.
     pub views: BTreeMap<u32, Vec<(Duration, View)>>,
+    /// When a node first reported each epoch of its chain.
+    pub epochs: BTreeMap<u32, BTreeMap<u64, Duration>>,
     /// Each node's latest report.
     pub reports: BTreeMap<u32, Report>,
     /// When the first chain's nodes have reported.

@@ -167,6 +167,17 @@ fn awaits_narrow_link(record: &Record, host: Host, span: Span) -> bool {
     })
 }
 
+/// Returns whether these nodes can learn a chain's view of this time by themselves: one of them has
+/// reported it, or they are a majority of the coordinators of the view before it.
+fn can_learn_view(record: &Record, chain: u32, nodes: &[(u32, Host)], time: Duration) -> bool {
+    let mut views = record.views[&chain].iter().rev().filter(|(seen, _)| *seen <= time);
+    let Some(((_, view), (_, before))) = views.next().zip(views.next()) else { return true };
+    let ids = || nodes.iter().map(|(id, _)| id).filter(|id| record.nodes[id].chain == chain);
+    let mut reported = ids().filter_map(|id| record.epochs.get(id)?.get(&view.epoch));
+    let deciders = ids().filter(|id| before.coordinators.contains(id));
+    reported.any(|at| *at <= time) || 2 * deciders.count() > before.coordinators.len()
+}
+
 fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> bool {
     let has_fault = |one: Host, other: Host| {
         let strikes = |target: &Target| match target {
@@ -196,6 +207,7 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
         };
         has(&&id)
             && views.iter().flatten().all(suffices)
+            && chains.iter().all(|chain| can_learn_view(record, *chain, nodes, span.began))
             && nodes.iter().all(|one| nodes.iter().all(|other| !has_fault(one.1, other.1)))
     };
     let subset = |bits: u32| {
@@ -340,6 +352,27 @@ mod tests {
         assert_eq!(excused(&record), [true, true, false]);
         record.earlier_release = None;
         assert_eq!(excused(&record), [false; 3]);
+    }
+
+    #[test]
+    fn a_new_sole_coordinator_has_to_serve_only_once_it_can_know_its_role() {
+        let mut record = narrowed(false, 2, 10);
+        let hosts = [1, 2, 3].map(|id| record.nodes[&id].host);
+        record.faults[0].kind = "cut".into();
+        record.faults[0].target = Target::Links(hosts[0], hosts[1..].into());
+        let view = |epoch, coordinator| View {
+            epoch,
+            members: [2].into(),
+            coordinators: vec![coordinator],
+            needed: 1,
+            ..View::default()
+        };
+        let changed = Duration::from_secs(12);
+        record.views.insert(1, vec![(Duration::ZERO, view(1, 1)), (changed, view(2, 2))]);
+        record.epochs.insert(1, [(2, changed)].into());
+        assert!(!blames(resumes(&record)));
+        record.epochs.insert(2, [(2, changed)].into());
+        assert!(blames(resumes(&record)));
     }
 
     #[test]
