@@ -128,13 +128,14 @@ struct Host<'a, P: Operate> {
 
 impl<'a, P: Operate> Host<'a, P> {
     fn new(node: &'a Context<P>) -> Self {
+        let timeouts = node.with_roster(|cluster| cluster.timeouts.views());
         Host {
             node,
             timers: BTreeMap::new(),
             own: VecDeque::new(),
             rounds: 0,
             silences: Silences::default(),
-            stall: Stall::new(&node.with_roster(|cluster| cluster.timeouts.views())),
+            stall: Stall::new(node.node.coordinator_actor(), &timeouts),
         }
     }
 

@@ -6,6 +6,7 @@
 
 use chainring_model::coordinator::Timeouts;
 use chainring_model::internal::metadata::Group;
+use stateright::actor::Id;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -17,6 +18,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 /// How long this node has waited for its removal.
 pub(super) struct Stall {
+    own: Id,
     /// The longest that a removal takes.
     patience: Duration,
     wait: Option<Wait>,
@@ -31,33 +33,36 @@ struct Wait {
 }
 
 impl Stall {
-    pub fn new(timeouts: &Timeouts) -> Self {
+    pub fn new(own: Id, timeouts: &Timeouts) -> Self {
         let suspicion = timeouts.suspect.end * (1 << timeouts.doublings);
-        Stall { patience: suspicion + timeouts.grant + DECISION, wait: None }
+        Stall { own, patience: suspicion + timeouts.grant + DECISION, wait: None }
     }
 
-    /// Returns how many members must remain: all, once this node's removal is overdue. Only the
-    /// time counts in which it hears most coordinators, since it would miss a new view otherwise.
+    /// Returns how many members must remain: all, in the round that finds this node's removal
+    /// overdue. Only the time counts in which it hears most coordinators, since it would miss a new
+    /// view otherwise. An order that is repeated gets the whole time again.
     pub fn least(&mut self, group: &Group, has_operation: bool, now: Instant) -> usize {
-        let Group { epoch, coordinators, silent, .. } = group;
+        let Group { epoch, coordinators, members, silent, .. } = group;
         let is_waiting = group.is_leaving
             && !group.serves_while_leaving
             && !has_operation
+            && members.contains(&self.own)
             && coordinators.difference(silent).count() * 2 > coordinators.len();
         let earlier = self.wait.filter(|it| it.epoch == *epoch && now - it.last <= PAUSE);
         let first = earlier.map_or(now, |it| it.first);
-        self.wait = is_waiting.then_some(Wait { epoch: *epoch, first, last: now });
-        match is_waiting && now - first >= self.patience {
-            true => group.least.max(group.members.len()),
-            false => group.least,
+        let is_overdue = is_waiting && now - first >= self.patience;
+        self.wait = (is_waiting && !is_overdue).then_some(Wait { epoch: *epoch, first, last: now });
+        if !is_overdue {
+            return group.least;
         }
+        warn!("the coordinators have not removed this node, so it cancels its order to leave");
+        group.least.max(members.len())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use stateright::actor::Id;
     use std::collections::BTreeSet;
 
     fn ids(nodes: &[usize]) -> BTreeSet<Id> {
@@ -69,25 +74,24 @@ mod tests {
         Group { members: ids(&[1, 2, 3]), coordinators: ids(&[4, 5, 6]), ..group }
     }
 
-    /// Returns the result of a round after those of the seconds 0 to 8. `between` is the group in
-    /// the seconds 4 and 5, without which the node is paused then.
-    fn least_after(between: Option<Group>, has_operation: bool) -> usize {
-        let mut stall = Stall::new(&Timeouts::default());
+    /// Runs a round in each of 20 seconds, and lists those in which no member is spare. `between`
+    /// is the group in the seconds 4 and 5, without which the node is paused then.
+    fn overdue(between: Option<Group>, has_operation: bool) -> Vec<u64> {
+        let mut stall = Stall::new(1.into(), &Timeouts::default());
         let start = Instant::now();
-        let at = |second| start + Duration::from_secs(second);
-        for second in 0..9 {
+        let is_overdue = |second: &u64| {
             let group = if matches!(second, 4 | 5) { between.clone() } else { Some(leaving()) };
-            let least = group.map(|group| stall.least(&group, has_operation, at(second)));
-            assert!(second > 6 || least != Some(3), "it is too early in second {second}");
-        }
-        stall.least(&leaving(), has_operation, at(9))
+            let now = start + Duration::from_secs(*second);
+            group.is_some_and(|group| stall.least(&group, has_operation, now) == 3)
+        };
+        (0..20).filter(is_overdue).collect()
     }
 
     #[test]
     fn no_member_is_spare_once_a_removal_without_an_operation_is_overdue() {
-        assert_eq!(least_after(Some(leaving()), false), 3);
-        assert_eq!(least_after(Some(Group { silent: ids(&[4]), ..leaving() }), false), 3);
-        assert_eq!(least_after(Some(leaving()), true), 2);
+        assert_eq!(overdue(Some(leaving()), false), [8, 17]);
+        assert_eq!(overdue(Some(Group { silent: ids(&[4]), ..leaving() }), false), [8, 17]);
+        assert!(overdue(Some(leaving()), true).is_empty());
     }
 
     #[test]
@@ -96,10 +100,11 @@ mod tests {
             None,
             Some(Group { is_leaving: false, ..leaving() }),
             Some(Group { serves_while_leaving: true, ..leaving() }),
+            Some(Group { members: ids(&[2, 3]), ..leaving() }),
             Some(Group { epoch: 1, ..leaving() }),
             Some(Group { silent: ids(&[4, 5]), ..leaving() }),
         ] {
-            assert_eq!(least_after(between.clone(), false), 2, "{between:?}");
+            assert_eq!(overdue(between.clone(), false), [14], "{between:?}");
         }
     }
 }
