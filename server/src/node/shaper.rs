@@ -114,6 +114,9 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
             *crate::mutex::lock(&self.activity.refused_keys) = Some(std::time::Instant::now());
             return None;
         }
+        if P::is_needless_barrier(state, &sent.msg) {
+            return None;
+        }
         let sent = self.shaping.hold(state, sent, &*self.round_trips, now)?;
         match P::replica_store(state).and_then(|_| P::write(&sent.msg)) {
             Some(write) if self.writes.must_wait() => {

@@ -10,7 +10,7 @@ use crate::node::rivals::SharedTurns;
 use chainring_commands::{first_rows, long_string_len, trial_read};
 use chainring_model::busy::Heard;
 use chainring_model::chain::{self, ActorState, Reads, Report, gateway, replica};
-use chainring_model::coordinator::{self, msg::Ask};
+use chainring_model::coordinator::{self, msg::Ask, msg::Install};
 use chainring_model::internal::BusyPolicy;
 use chainring_model::internal::Rules;
 use chainring_model::internal::{ChainShaper, Received};
@@ -193,11 +193,24 @@ impl Traffic for ChainProtocol {
         matches!(msg, chain::Message::Views(coordinator::Msg::Heartbeat(_)))
     }
 
+    /// Picks a view that the actor already has. Several coordinators send each view, and repeat it
+    /// for each heartbeat of an earlier epoch.
+    fn is_needless_barrier(state: &Self::State, msg: &chain::Message) -> bool {
+        matches!(msg, chain::Message::Views(coordinator::Msg::Install(Install { view }))
+            if state.view().is_some_and(|own| view.epoch <= own.epoch))
+    }
+
     /// Returns whether `later` supersedes a learner's `earlier` state transfer request. A learner
     /// retries every 50 ms, and a busy tail may take longer than that to answer each request.
+    ///
+    /// A view supersedes an older one too. Each install waits for the disk, so a node with a slow
+    /// one would otherwise fall further behind with each view.
     fn repeats(earlier: &chain::Message, later: &chain::Message) -> bool {
-        use chain::Message::{Caught, Fetch};
+        use chain::Message::{Caught, Fetch, Views};
         match (earlier, later) {
+            (Views(coordinator::Msg::Install(old)), Views(coordinator::Msg::Install(new))) => {
+                old.view.epoch <= new.view.epoch
+            }
             (Fetch(old), Fetch(new)) => old.since == new.since && old.after <= new.after,
             (Caught(old), Caught(new)) => {
                 old.since == new.since && old.upto <= new.upto && old.done <= new.done
@@ -242,6 +255,16 @@ impl Traffic for ChainProtocol {
 mod tests {
     use super::*;
     use chainring_model::chain::msg::{Caught, Fetch};
+
+    #[test]
+    fn a_view_replaces_no_newer_one() {
+        let install = |epoch| {
+            let view = chain::View::new(epoch, Vec::new());
+            chain::Message::Views(coordinator::Msg::Install(Install { view }))
+        };
+        let replaces = [4, 5, 6].map(|epoch| ChainProtocol::repeats(&install(5), &install(epoch)));
+        assert_eq!(replaces, [false, true, true]);
+    }
 
     #[test]
     fn only_a_request_of_the_same_transfer_that_is_as_far_replaces_another() {

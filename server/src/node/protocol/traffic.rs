@@ -119,6 +119,12 @@ pub(crate) trait Traffic: Protocol {
         false
     }
 
+    /// Returns whether a message is a barrier that an actor in this state would ignore. The event
+    /// loop would still wait for the disk before it, so the node drops it.
+    fn is_needless_barrier(_state: &Self::State, _msg: &Self::Msg) -> bool {
+        false
+    }
+
     /// See [`Shaper::repeats`](chainring_runtime::driver::Shaper::repeats).
     fn repeats(_earlier: &Self::Msg, _later: &Self::Msg) -> bool {
         false
