@@ -55,7 +55,7 @@ impl Stall {
         if !is_overdue {
             return group.least;
         }
-        warn!("the coordinators have not removed this node, so it cancels its order to leave");
+        warn!("the coordinators have not removed this node, so it tries to cancel its leave");
         group.least.max(members.len())
     }
 }
