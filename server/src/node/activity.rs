@@ -23,6 +23,8 @@ pub(crate) struct Activity {
     pub backlog: Moment,
     /// Whether the node hears no peer, and so withholds its heartbeats from them.
     pub is_deaf: AtomicBool,
+    /// Whether the node is too far from the coordinators for a lease, and so stays out.
+    pub is_distant: AtomicBool,
     /// Whether a long step has ended, and the timers that fell due in it have yet to fire.
     pub lease_is_unknown: AtomicBool,
     /// Whether the replica's reads often need the disk.
@@ -54,6 +56,7 @@ impl Activity {
             turn,
             backlog,
             is_deaf,
+            is_distant: AtomicBool::new(false),
             lease_is_unknown,
             is_cold: AtomicBool::new(false),
             holds_writes: AtomicBool::new(false),

@@ -1,6 +1,7 @@
 //! Connects the chain replication protocol to a node.
 
 mod audit;
+mod distance;
 mod health;
 pub(crate) mod machine;
 mod observe;

@@ -29,6 +29,12 @@ const PERSISTENCE: Duration = Duration::from_secs(3);
 /// After this time, the samples of a silent node only bound the transport's estimate.
 const MEMORY: Duration = Duration::from_secs(10);
 
+/// A node that has not answered for this long has missed two questions.
+const SILENCE: Duration = Duration::from_millis(2500);
+
+/// Answers that arrive within this time count as one, since they may have waited for one pause.
+const BURST: Duration = Duration::from_millis(500);
+
 /// A node's measurements of its links.
 pub(crate) struct RoundTrips {
     transport: Arc<OnceLock<Transport>>,
@@ -39,7 +45,8 @@ pub(crate) struct RoundTrips {
 
 struct Samples {
     latest: [Duration; SAMPLES],
-    at: Instant,
+    /// The last answers' round trips, however long they were, and their arrivals. Newest first.
+    answers: [(Duration, Instant); SAMPLES],
     /// Since when all answers have taken over [`MAX_ROUND_TRIP`].
     slow_since: Option<Instant>,
 }
@@ -47,11 +54,17 @@ struct Samples {
 impl Samples {
     /// The first answer may have waited for its node to start, so it does not count alone.
     fn new(took: Duration, at: Instant) -> Self {
-        Samples { latest: [took, Duration::ZERO, took], at, slow_since: None }
+        let answers = [(Duration::ZERO, at); SAMPLES];
+        Samples { latest: [took, Duration::ZERO, took], answers, slow_since: None }
     }
 
     fn note(&mut self, took: Duration, at: Instant) {
-        self.at = at;
+        if at - self.answers[0].1 < BURST {
+            self.answers[0].0 = self.answers[0].0.min(took);
+        } else {
+            self.answers.rotate_right(1);
+            self.answers[0] = (took, at);
+        }
         self.slow_since = (took > MAX_ROUND_TRIP).then_some(self.slow_since.unwrap_or(at));
         if self.slow_since.is_none_or(|since| at >= since + PERSISTENCE) {
             self.latest.rotate_right(1);
@@ -60,7 +73,12 @@ impl Samples {
     }
 
     fn is_recent(&self) -> bool {
-        self.at.elapsed() < MEMORY
+        self.answers[0].1.elapsed() < MEMORY
+    }
+
+    fn lasting(&self, now: Instant) -> Option<Duration> {
+        let shortest = self.answers.iter().map(|(took, _)| *took).min();
+        shortest.filter(|_| now - self.answers[0].1 < SILENCE)
     }
 
     fn round_trip(&self) -> Duration {
@@ -85,6 +103,12 @@ impl RoundTrips {
         let recent = all.values().filter(|it| it.is_recent());
         let farthest = recent.map(Samples::round_trip).max().unwrap_or_default();
         self.farthest.store(farthest.as_micros() as u64, Relaxed);
+    }
+
+    /// Returns how long all recent answers of an actor's node took at least, unless it is silent.
+    pub fn lasting(&self, actor: Id) -> Option<Duration> {
+        let peer = self.transport.get()?.book().address(actor)?;
+        lock(&self.samples).get(&peer)?.lasting(Instant::now())
     }
 }
 
@@ -119,6 +143,25 @@ impl Network for RoundTrips {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_round_trip_lasts_if_three_answers_in_a_row_take_that_long_and_come_apart() {
+        let ms = Duration::from_millis;
+        let start = Instant::now();
+        let lasting = |answers: &[(u64, u64)], now| {
+            let mut samples = Samples::new(ms(1), start);
+            answers.iter().for_each(|(took, at)| samples.note(ms(*took), start + ms(*at)));
+            samples.lasting(start + ms(now))
+        };
+        let distant = [(700, 1000), (690, 2000), (710, 3000)];
+        assert_eq!(lasting(&distant, 3000), Some(ms(690)));
+        assert_eq!(lasting(&distant[..2], 3000), Some(ms(0)));
+        assert_eq!(lasting(&distant, 6000), None);
+        let paused = [(2900, 3000), (1900, 3000), (900, 3001)];
+        assert_eq!(lasting(&paused, 3001), Some(ms(0)));
+        let frequent = Vec::from_iter((1..=40).map(|number| (700, number * 50)));
+        assert_eq!(lasting(&frequent, 2000), Some(ms(700)));
+    }
 
     #[test]
     fn slow_answers_count_only_if_they_persist() {

@@ -98,7 +98,9 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
     fn sends(&mut self, sent: Envelope<&P::Msg>, local: &[Id], now: Duration) -> bool {
         if P::is_heartbeat(sent.msg) {
             let is_deaf = P::asks_for_lease(sent.msg) && self.activity.is_deaf.load(Relaxed);
-            return self.heartbeats.passes() && (!is_deaf || local.contains(&sent.dst));
+            return !self.activity.is_distant.load(Relaxed)
+                && self.heartbeats.passes()
+                && (!is_deaf || local.contains(&sent.dst));
         }
         self.shaping.on_send(sent, now);
         true

@@ -2,7 +2,7 @@
 
 use super::health::{import, ready, status, warnings};
 use super::orders::{handover, leave, reform};
-use super::{audit, requests};
+use super::{audit, distance, requests};
 use crate::node::chain::ChainProtocol;
 use crate::node::context::{AuditLink, Context, Harm, Operate};
 use crate::node::protocol::Role;
@@ -42,6 +42,10 @@ impl Operate for ChainProtocol {
         (view.chain.clone(), view.enough(node.members.copies(node.node.chain)).max(1))
     }
 
+    fn on_round_trips(node: &Context<Self>) {
+        distance::check(node);
+    }
+
     fn gone(node: &Context<Self>) -> BTreeSet<Id> {
         node.coordinator().into_iter().flat_map(|it| it.status().suspects).collect()
     }
@@ -68,6 +72,7 @@ impl Operate for ChainProtocol {
 
     fn health(node: &Context<Self>, health: &mut NodeHealth) {
         audit::health(node, health);
+        distance::health(node, health);
         import::health(node, health);
         leave::health(node, health);
         warnings::health(node, health);

@@ -59,6 +59,9 @@ pub(crate) trait Operate: Observe<View: Replicated> {
         BTreeSet::new()
     }
 
+    /// Acts on the round trips to other nodes. It runs after each measurement, and once a second.
+    fn on_round_trips(_node: &Context<Self>) {}
+
     /// Returns the replicas that this node's actors suspect or consider failed.
     fn gone(node: &Context<Self>) -> BTreeSet<Id>;
 

@@ -66,6 +66,7 @@ pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut he
             biased;
             () = sleep_until(next_round) => {
                 clocks.update_report(own, actor.own(), &state);
+                P::on_round_trips(&node);
                 actor = node.timekeeper();
                 actor.on_timeout(id(own), &mut state, &(), &mut out);
             }
@@ -138,6 +139,7 @@ impl<P: Operate> Context<P> {
                 .all()
                 .iter()
                 .for_each(|client| client.set_round_trip(self.round_trips.farthest()));
+            P::on_round_trips(self);
         }
     }
 
