@@ -11,7 +11,7 @@ use crate::config::{Cluster, NodeConfig};
 use chainring_commands::Level;
 use chainring_model::coordinator::{MsgOf, View as _};
 use chainring_model::internal::metadata::{
-    Goal, Group, Metadata, MetadataActor, Observed, Operations, Timer, Voters,
+    Goal, Group, Metadata, MetadataActor, Observed, Operations, Order, Timer, Voters,
 };
 use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
@@ -20,6 +20,7 @@ use stall::Stall;
 use stateright::actor::{Actor as _, Command, Id, Out};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -31,6 +32,9 @@ const MESSAGE_BYTES: usize = 256 << 10;
 
 /// The pause after a save has failed, as on a full disk.
 const RETRY: Duration = Duration::from_secs(1);
+
+/// The pause between two looks at an order to leave, while there is no metadata.
+const ROUND: Duration = Duration::from_secs(1);
 
 /// The number of voters where a chain or ring has no coordinators.
 const FIXED_VOTERS: usize = 3;
@@ -56,7 +60,11 @@ pub(super) fn listener() -> (Listener, Heard) {
 
 /// Takes part in the metadata until the node stops.
 pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
-    node.level.reached(Level::has_metadata).await;
+    tokio::select! {
+        biased;
+        () = node.level.reached(Level::has_metadata) => {}
+        never = keep_needed_member(&node) => match never {},
+    }
     let shared = &node.members.metadata;
     let id = node.node.coordinator_actor();
     let mut lists = node.members.subscribe();
@@ -106,12 +114,33 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
         host.timers.remove(&timer);
         if timer == Timer::Round {
             actor = host.actor();
-            if !shared.are_voters_given_up() {
-                let orders = shared.current().next_steps(id, actor.observed()).orders;
-                orders.into_iter().for_each(|order| node.carry_out(order));
-            }
+            let orders = match shared.are_voters_given_up() {
+                true => orders_without_metadata(id, actor.observed()),
+                false => shared.current().next_steps(id, actor.observed()).orders,
+            };
+            orders.into_iter().for_each(|order| node.carry_out(order));
         }
         actor.on_timeout(id, &mut state, &timer, &mut out);
+    }
+}
+
+/// Returns the orders of a node that has no operations: it only takes back an order to leave that
+/// holds up its chain.
+fn orders_without_metadata(own: Id, observed: &Observed) -> Vec<Order> {
+    let orders = |group| Operations::default().next_steps(own, group, &[]).orders;
+    observed.group.as_ref().map(orders).unwrap_or_default()
+}
+
+/// Gives those orders for as long as the feature level has no metadata.
+async fn keep_needed_member<P: Operate>(node: &Context<P>) -> Infallible {
+    let mut host = Host::new(node);
+    loop {
+        sleep(ROUND).await;
+        if P::is_leaving(node) {
+            let own = node.node.coordinator_actor();
+            let orders = orders_without_metadata(own, host.actor().observed());
+            orders.into_iter().for_each(|order| node.carry_out(order));
+        }
     }
 }
 
