@@ -9,6 +9,7 @@ use crate::lab::torture::workloads::session::{Session, number};
 use crate::lab::torture::workloads::{Outcome, Sent};
 use redis::{Cmd, Value};
 use std::collections::VecDeque;
+use std::time::Duration;
 
 /// The lifetime of a key that is to expire during the run, and how far clocks may be off, in ms.
 const SHORT: u64 = 1500;
@@ -192,14 +193,24 @@ impl Client<'_> {
         sent: u64,
         answered: u64,
     ) -> Result<(), GivenUp> {
+        // A node that starts expires nothing until it has the agreed time.
+        let site = self.site;
+        let has_start = || {
+            let record = site.record();
+            let mut processes = record.nodes.values().flat_map(|node| &node.processes);
+            processes.any(|it| it.began >= Duration::from_millis(sent))
+        };
         let is_over = |asked: &Sent| millis(asked.began) > answered + SHORT + MARGIN;
         let is_right = |reply: &Value, asked: &Sent| match number::<u64>(reply) {
             Some(0) => millis(asked.ended) + MARGIN >= sent + SHORT,
-            Some(1) => !is_over(asked),
+            Some(1) => !is_over(asked) || has_start(),
             _ => false,
         };
         if self.expect(redis::cmd("EXISTS").arg(&it.key), is_right)?.is_some_and(|it| is_over(&it))
         {
+            if has_start() {
+                return Err(GivenUp);
+            }
             it.elements.clear();
             it.expiry = Expiry::None;
         }
