@@ -4,7 +4,9 @@ use super::files;
 use super::hosts::{Host, control};
 use super::monitor::PATIENCE;
 use super::plan::{Control, Fault, Maintenance};
-use super::record::{self, Command, LONG_DELAY, MTU_BELOW_QUIC, Span, TELL_TO_LEAVE, Target};
+use super::record::{
+    self, Command, LONG_DELAY, LOW_RATE, MTU_BELOW_QUIC, Span, TELL_TO_LEAVE, Target,
+};
 use super::site::Site;
 use crate::cli::common::file::CLUSTER_FILE;
 use std::fs::{self, File};
@@ -43,6 +45,7 @@ pub fn inject(
             let kind = match words.delay().map(|it| if *is_one_way { it } else { 2 * it }) {
                 Some(round_trip) if round_trip >= PATIENCE.mul_f32(0.9) => LONG_DELAY,
                 _ if words.is_too_narrow_for_quic() => MTU_BELOW_QUIC,
+                _ if words.is_low_rate() => LOW_RATE,
                 _ => kind,
             };
             record(site, kind, target, || simulate(site, words, &links, wait))

@@ -161,6 +161,12 @@ impl Control {
         name == "mtu" && mtu.parse().is_ok_and(|mtu: i64| mtu < QUIC_PACKET + HEADERS)
     }
 
+    /// Returns whether it limits a link to less than 100 kbit/s.
+    pub fn is_low_rate(&self) -> bool {
+        let [name, rate] = &self.begin;
+        name == "rate" && rate.parse().is_ok_and(|bytes: u64| (1..12_500).contains(&bytes))
+    }
+
     /// Returns the delay that it gives a link.
     pub fn delay(&self) -> Option<Duration> {
         let [name, time] = &self.begin;

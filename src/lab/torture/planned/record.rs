@@ -109,12 +109,15 @@ pub const MTU_BELOW_QUIC: &str = "mtu-below-quic";
 /// The kind of a fault that makes a round trip take about as long as the monitor waits, or longer.
 pub const LONG_DELAY: &str = "long-delay";
 
+/// The kind of a fault that leaves a link less than the plan's clients write.
+pub const LOW_RATE: &str = "low-rate";
+
 /// The kind under which a `CHAINRING LEAVE` is recorded among the faults.
 pub const TELL_TO_LEAVE: &str = "tell-to-leave";
 
 #[derive(Clone, Debug)]
 pub struct Fault {
-    /// The first word of its line, [`MTU_BELOW_QUIC`] or [`LONG_DELAY`].
+    /// The first word of its line, [`MTU_BELOW_QUIC`], [`LONG_DELAY`] or [`LOW_RATE`].
     pub kind: String,
     pub target: Target,
     pub span: Span,

@@ -2,7 +2,7 @@
 
 use crate::lab::torture::planned::hosts::Host;
 use crate::lab::torture::planned::record::{
-    Command, LONG_DELAY, MTU_BELOW_QUIC, Node, Record, Span, Target, View,
+    Command, LONG_DELAY, LOW_RATE, MTU_BELOW_QUIC, Node, Record, Span, Target, View,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,8 +21,8 @@ const NARROW_MARGIN: Duration = Duration::from_secs(5);
 pub const STEADY: Duration = Duration::from_secs(3);
 
 /// The faults under which a healthy node may answer too late for the monitor.
-const SLOW: [&str; 8] =
-    ["delay", LONG_DELAY, "loss", "rate", "reorder", "slow", "stalls", "sync-time"];
+const SLOW: [&str; 9] =
+    ["delay", LONG_DELAY, "loss", LOW_RATE, "rate", "reorder", "slow", "stalls", "sync-time"];
 
 /// Checks that a node serves within [`RESUME`] whenever it belongs to a quorum: sound nodes that
 /// all reach each other, and have a majority of the coordinators and enough members of each chain.
@@ -154,6 +154,26 @@ fn has_long_link(record: &Record, host: Host, span: Span) -> bool {
     })
 }
 
+/// Returns whether one link between two members of a chain is too narrow for its writes. Heartbeats
+/// still pass, so neither member is removed, as `docs/limits.md` says.
+fn has_low_rate_between_members(record: &Record, span: Span) -> bool {
+    let chain_of = |host: Host| {
+        let mut nodes = record.nodes.iter().filter(|(_, node)| node.host == host);
+        let member = nodes.find(|(id, node)| {
+            let mut views = record.views_during(node.chain, span).into_iter().flatten();
+            views.any(|view| view.members.contains(id))
+        });
+        member.map(|(_, node)| node.chain)
+    };
+    let mut low = record.faults.iter().filter(|it| it.kind == LOW_RATE && it.span.overlaps(span));
+    low.any(|fault| match &fault.target {
+        Target::Links(from, to) if to.len() == 1 => {
+            chain_of(*from).is_some_and(|chain| chain_of(to[0]) == Some(chain))
+        }
+        _ => false,
+    })
+}
+
 /// Returns whether a host's writes may wait for a link that has only just become too narrow for
 /// QUIC. Its short packets still pass, so that nobody notices until the connection times out.
 /// `docs/limits.md` allows that pause. A chain's writes need every member, so all its hosts wait.
@@ -190,6 +210,7 @@ fn is_in_quorum(record: &Record, id: u32, sound: &[(u32, Host)], span: Span) -> 
     let stops_chain = has_unnoticed_cut(record, span)
         || awaits_narrow_link(record, node.host, span)
         || has_long_link(record, node.host, span)
+        || has_low_rate_between_members(record, span)
         || lacks_route(record, node, span);
     if awaits_missing_chain(record, span) || !record.is_ring && stops_chain {
         return false;
@@ -337,6 +358,17 @@ mod tests {
         };
         assert_eq!([1, 2, 3].map(|id| is_blamed(id, LONG_DELAY)), [false, false, true]);
         assert!(is_blamed(1, "delay"));
+    }
+
+    #[test]
+    fn a_low_rate_excuses_a_chain_only_between_two_of_its_members() {
+        let mut record = narrowed(false, 3, 10);
+        record.faults[0].kind = "rate".into();
+        assert!(blames(resumes(&record)));
+        record.faults[0].kind = LOW_RATE.into();
+        assert!(!blames(resumes(&record)));
+        record.views.get_mut(&1).unwrap()[0].1.members.remove(&1);
+        assert!(blames(resumes(&record)));
     }
 
     #[test]
