@@ -11,7 +11,7 @@ use crate::config::{Cluster, NodeConfig};
 use chainring_commands::Level;
 use chainring_model::coordinator::{MsgOf, View as _};
 use chainring_model::internal::metadata::{
-    Goal, Group, Metadata, MetadataActor, Observed, Operations, Order, Timer, Voters,
+    Goal, Group, Metadata, MetadataActor, Observed, Operations, Timer, Voters,
 };
 use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
@@ -63,7 +63,7 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
     tokio::select! {
         biased;
         () = node.level.reached(Level::has_metadata) => {}
-        never = keep_needed_member(&node) => match never {},
+        never = run_without_metadata(&node) => match never {},
     }
     let shared = &node.members.metadata;
     let id = node.node.coordinator_actor();
@@ -114,33 +114,31 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
         host.timers.remove(&timer);
         if timer == Timer::Round {
             actor = host.actor();
-            let orders = match shared.are_voters_given_up() {
-                true => orders_without_metadata(id, actor.observed()),
-                false => shared.current().next_steps(id, actor.observed()).orders,
-            };
-            orders.into_iter().for_each(|order| node.carry_out(order));
+            if shared.are_voters_given_up() {
+                stay_if_needed(&node);
+            } else {
+                let orders = shared.current().next_steps(id, actor.observed()).orders;
+                orders.into_iter().for_each(|order| node.carry_out(order));
+            }
         }
         actor.on_timeout(id, &mut state, &timer, &mut out);
     }
 }
 
-/// Returns the orders of a node that has no operations: it only takes back an order to leave that
-/// holds up its chain.
-fn orders_without_metadata(own: Id, observed: &Observed) -> Vec<Order> {
-    let orders = |group| Operations::default().next_steps(own, group, &[]).orders;
-    observed.group.as_ref().map(orders).unwrap_or_default()
+/// Takes back an order to leave if the chain has no other member to spare. That is all that a node
+/// does without the metadata, since the commands then take the steps of their operations.
+fn stay_if_needed<P: Operate>(node: &Context<P>) {
+    let Some(group) = P::is_leaving(node).then(|| node.group(BTreeSet::new())).flatten() else {
+        return;
+    };
+    let next = Operations::default().next_steps(node.node.coordinator_actor(), &group, &[]);
+    next.orders.into_iter().for_each(|order| node.carry_out(order));
 }
 
-/// Gives those orders for as long as the feature level has no metadata.
-async fn keep_needed_member<P: Operate>(node: &Context<P>) -> Infallible {
-    let mut host = Host::new(node);
+async fn run_without_metadata<P: Operate>(node: &Context<P>) -> Infallible {
     loop {
         sleep(ROUND).await;
-        if P::is_leaving(node) {
-            let own = node.node.coordinator_actor();
-            let orders = orders_without_metadata(own, host.actor().observed());
-            orders.into_iter().for_each(|order| node.carry_out(order));
-        }
+        stay_if_needed(node);
     }
 }
 
