@@ -15,6 +15,9 @@ use std::time::Duration;
 const SHORT: u64 = 1500;
 const MARGIN: u64 = 250;
 
+/// How long a node that starts may lack the agreed time, without which it expires nothing.
+const STARTING: Duration = Duration::from_secs(5);
+
 /// The lifetime of a key that is not to expire.
 const LONG: u64 = 10_000_000;
 
@@ -193,24 +196,21 @@ impl Client<'_> {
         sent: u64,
         answered: u64,
     ) -> Result<(), GivenUp> {
-        // A node that starts expires nothing until it has the agreed time.
         let site = self.site;
-        let has_start = || {
+        let is_over = |asked: &Sent| {
+            let began = Duration::from_nanos(asked.began);
             let record = site.record();
             let mut processes = record.nodes.values().flat_map(|node| &node.processes);
-            processes.any(|it| it.began >= Duration::from_millis(sent))
+            millis(asked.began) > answered + SHORT + MARGIN
+                && processes.all(|it| it.began + STARTING < began)
         };
-        let is_over = |asked: &Sent| millis(asked.began) > answered + SHORT + MARGIN;
         let is_right = |reply: &Value, asked: &Sent| match number::<u64>(reply) {
             Some(0) => millis(asked.ended) + MARGIN >= sent + SHORT,
-            Some(1) => !is_over(asked) || has_start(),
+            Some(1) => !is_over(asked),
             _ => false,
         };
         if self.expect(redis::cmd("EXISTS").arg(&it.key), is_right)?.is_some_and(|it| is_over(&it))
         {
-            if has_start() {
-                return Err(GivenUp);
-            }
             it.elements.clear();
             it.expiry = Expiry::None;
         }
