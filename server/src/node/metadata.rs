@@ -114,10 +114,12 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
         host.timers.remove(&timer);
         if timer == Timer::Round {
             actor = host.actor();
-            if shared.are_voters_given_up() {
+            let metadata = shared.current();
+            if shared.are_voters_given_up() || !metadata.reaches_voters(actor.observed()) {
                 stay_if_needed(&node);
-            } else {
-                let orders = shared.current().next_steps(id, actor.observed()).orders;
+            }
+            if !shared.are_voters_given_up() {
+                let orders = metadata.next_steps(id, actor.observed()).orders;
                 orders.into_iter().for_each(|order| node.carry_out(order));
             }
         }
@@ -125,8 +127,8 @@ pub(super) async fn run<P: Operate>(node: Arc<Context<P>>, mut heard: Heard) {
     }
 }
 
-/// Takes back an order to leave if the chain has no other member to spare. That is all that a node
-/// does without the metadata, since the commands then take the steps of their operations.
+/// Takes back an order to leave if the chain has no member to spare, where no voters can agree on
+/// that. The node does not time its order out then, since a command may still be waiting for it.
 fn stay_if_needed<P: Operate>(node: &Context<P>) {
     let Some(group) = P::is_leaving(node).then(|| node.group(BTreeSet::new())).flatten() else {
         return;

@@ -1,7 +1,7 @@
 //! Cancels the `leave` of members whose operation is lost with the coordinators.
 //!
-//! A leaving member of a chain asks for no lease. If the chain needs it, it takes the order back by
-//! itself only where the cluster has metadata. A ring's member serves until it has left.
+//! A leaving member of a chain asks for no lease. It takes the order back by itself only if the
+//! chain has no member to spare. A ring's member serves until it has left.
 
 use crate::cli::common::chains;
 use crate::cli::coordinators::group::{AGAIN, Group};
