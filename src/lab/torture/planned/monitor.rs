@@ -33,11 +33,12 @@ pub fn watch(site: &Site<'_>, host: Host) {
     let mut keys =
         counters::keys(&format!("probe:{host}"), if is_ring { 3 } else { site.first_chains });
     keys.extend(PREFIXES.iter().filter(|_| !is_ring).map(|it| format!("{it}:probe:{host}")));
-    // A write waits a second for its invalidations, if they come from a node of 0.1.10 that has not
-    // been restarted since `chains add`.
-    let patience = if site.plan.is_earlier { 2 * PATIENCE } else { PATIENCE };
     let mut kept: Option<Connection> = None;
+    let mut last_patience = PATIENCE;
     while site.goes_on() {
+        let patience = patience(site);
+        kept.take_if(|_| patience != last_patience);
+        last_patience = patience;
         let node = site.with(host, |it| it.node.clone().filter(|_| it.is_running()));
         let connection = node.and_then(|node| {
             let connect = || chainring_client::connect(node.resp, patience).ok();
@@ -56,6 +57,16 @@ pub fn watch(site: &Site<'_>, host: Host) {
         }
         thread::sleep(LOOK);
     }
+}
+
+/// Returns how long a node may take for an answer now.
+fn patience(site: &Site<'_>) -> Duration {
+    let now = site.now();
+    // A slow member is not removed, and sets the pace of each write.
+    let is_slow = site.record().faults.iter().any(|it| it.kind == "slow" && it.span.contains(now));
+    // A write waits a second for its invalidations, if they come from a node of 0.1.10 that has not
+    // been restarted since `chains add`.
+    PATIENCE * (1 + u32::from(is_slow) + u32::from(site.plan.is_earlier))
 }
 
 /// Writes and reads the keys. Around a full disk, the write may be refused.
