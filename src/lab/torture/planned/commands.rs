@@ -121,7 +121,7 @@ fn has_copy(site: &Site<'_>, chain: u32) -> bool {
     let views = || record.views.get(&chain).into_iter().flatten().rev().take(count);
     let was_member = |id: &u32| {
         let mut recent = views().take_while(|(_, view)| view.learner != Some(*id));
-        recent.any(|(_, view)| view.members.contains(id))
+        recent.any(|(_, view)| view.members.contains(id) && !view.joining.contains(id))
     };
     record.listed().any(|(id, node)| running.contains(&node.host) && was_member(&id))
 }

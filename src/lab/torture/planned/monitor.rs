@@ -127,7 +127,8 @@ fn view(record: &Record, view: &Value, replica: &Value) -> Option<View> {
     };
     let coordinators = nodes("coordinators").collect();
     let learner = view.get("learner").filter(|it| !it.is_null()).map(node);
-    Some(View { epoch: view["epoch"].as_u64()?, members, learner, coordinators, needed })
+    let joining = nodes("new").filter(|id| nodes("old").all(|old| old != *id)).collect();
+    Some(View { epoch: view["epoch"].as_u64()?, members, joining, learner, coordinators, needed })
 }
 
 /// Runs `status` with the file of each node in turn, until the run is over.

@@ -165,6 +165,8 @@ pub struct View {
     pub epoch: u64,
     /// In a ring, the members before and after a change.
     pub members: BTreeSet<u32>,
+    /// The members of a ring that only the change adds, and that may have no keys yet.
+    pub joining: BTreeSet<u32>,
     pub learner: Option<u32>,
     pub coordinators: Vec<u32>,
     /// How many of the members every write can do with.
