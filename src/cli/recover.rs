@@ -304,7 +304,9 @@ fn successors(group: &Group<'_>) -> Vec<u32> {
 fn impose(mut group: Group<'_>) -> Result<Group<'_>, String> {
     let (wanted, epoch) = (group.actors(&successors(&group)), group.epoch);
     let start = Instant::now();
-    while !group.has(&wanted) {
+    // A `leave` that has waited may change the coordinators again before this command looks.
+    let has_moved_on = |it: &Group<'_>| it.epoch > epoch + RECOVERY_GAP && it.has_majority();
+    while !group.has(&wanted) && !has_moved_on(&group) {
         // Repeating the order is safe: from one epoch, every node derives the same view.
         if group.epoch == epoch {
             group.order("RECOVER", &wanted)?;
