@@ -10,7 +10,6 @@ use crate::cli::common::plural::count;
 use crate::cli::me;
 use crate::cli::status::{self, Chain, NodeOfChain};
 use chainring::internal::ClusterFile;
-use chainring_model::chain::encoding::REBOOTSTRAPPED;
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -64,7 +63,9 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
         refused = status::order(cluster, of_node, &["BEGINANEW", &epoch.to_string()]).err();
         std::thread::sleep(AGAIN);
         let now = look()?;
-        if now.allowed == REBOOTSTRAPPED && now.members().any(|member| member.node == Some(node)) {
+        // Another node may have joined already, which raises the cap on `min-copies`.
+        let is_member = |id: u32| now.members().any(|member| member.node == Some(id));
+        if now.allowed.is_some() && is_member(node) && !is_member(*lost) {
             // A node that had left would take no lease.
             status::order(cluster, of_node, &["JOIN"]).map_err(|why| {
                 format!("re-bootstrapped, but run `{} join --id {node}`: {why}", me())
