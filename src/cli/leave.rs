@@ -63,7 +63,9 @@ pub fn run(args: &LeaveArgs) -> Result<ExitCode, String> {
     match outcome {
         Outcome::Done => report(node, &first).map(|()| ExitCode::SUCCESS),
         Outcome::Needed => Err(Look::at(&args.cluster, cluster, node).unwrap_or(first).refusal),
-        Outcome::Replaced => Err(format!("node {id} stays, because it was told to join meanwhile")),
+        Outcome::Replaced => {
+            Err(format!("node {id} stays, because it was told to join meanwhile, or was needed"))
+        }
         Outcome::NoSuccessor => {
             Err(format!("node {id} is a coordinator, and no other member can take its role"))
         }
