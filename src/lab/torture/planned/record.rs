@@ -283,14 +283,9 @@ impl Record {
     }
 
     /// Returns whether a command was refused: it has failed at once, and no fault has come or gone.
-    /// A `leave` that `join --id` has undone may have handed a coordinator's role on.
-    pub fn is_refused(&self, Command { code, span, output, .. }: &Command) -> bool {
+    pub fn is_refused(&self, Command { code, span, .. }: &Command) -> bool {
         let disturbs = |it: &Fault| span.contains(it.span.began) || span.contains(it.span.ended);
-        let is_undone = output.contains("has brought it back") || output.contains("told to join");
-        *code == Some(1)
-            && !is_undone
-            && span.ended - span.began < REFUSAL
-            && !self.faults.iter().any(disturbs)
+        *code == Some(1) && span.ended - span.began < REFUSAL && !self.faults.iter().any(disturbs)
     }
 
     /// Names the kinds of faults during a time, for a finding.

@@ -79,7 +79,12 @@ fn check_node(record: &Record, id: u32, node: &Node) -> Option<String> {
 fn check_coordinators(record: &Record) -> Option<String> {
     let names = ["coordinators", "leave", "forget", "replace", "recover", "chains"];
     let all = record.commands.iter().filter(|it| names.iter().any(|name| it.is(name)));
-    let last = last_of(&Vec::from_iter(all.filter(|it| !record.is_refused(it))))
+    // A `leave` that `join --id` has undone fails at once too, but may have handed a role on.
+    let is_undone = |it: &Command| {
+        let joins = |other: &Command| other.is("join") && other.span.overlaps(it.span);
+        it.is("leave") && record.commands.iter().any(joins)
+    };
+    let last = last_of(&Vec::from_iter(all.filter(|it| !record.is_refused(it) || is_undone(it))))
         .filter(|it| it.is("coordinators"))?;
     let named = BTreeSet::from_iter(last.words[1..].iter().map_while(|it| it.parse::<u32>().ok()));
     let is_met = |chain: u32| {
