@@ -10,6 +10,7 @@ use crate::cli::common::plural::count;
 use crate::cli::me;
 use crate::cli::status::{self, Chain, NodeOfChain};
 use chainring::internal::ClusterFile;
+use chainring_model::chain::encoding::REBOOTSTRAPPED;
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -58,14 +59,14 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
     }
     let start = Instant::now();
     let mut refused = None;
+    let mut has_taken_order = false;
     let mut epoch = *epoch;
     while start.elapsed() < PATIENCE {
         refused = status::order(cluster, of_node, &["BEGINANEW", &epoch.to_string()]).err();
         std::thread::sleep(AGAIN);
         let now = look()?;
-        // Another node may have joined already, which raises the cap on `min-copies`.
-        let is_member = |id: u32| now.members().any(|member| member.node == Some(id));
-        if now.allowed.is_some() && is_member(node) && !is_member(*lost) {
+        has_taken_order |= refused.is_none();
+        if is_rebootstrapped(&now, &anew, has_taken_order) {
             // A node that had left would take no lease.
             status::order(cluster, of_node, &["JOIN"]).map_err(|why| {
                 format!("re-bootstrapped, but run `{} join --id {node}`: {why}", me())
@@ -100,6 +101,16 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
          hear from node {lost}{refused}. If most coordinators are lost, run `recover` first",
         PATIENCE.as_secs()
     ))
+}
+
+/// Returns whether the planned re-bootstrap has happened. The view shows that only until another
+/// node joins. A later view could also come from the return of the lost member, so it counts only
+/// if the node has taken this command's order.
+fn is_rebootstrapped(chain: &Chain, anew: &Anew, has_taken_order: bool) -> bool {
+    let members = Vec::from_iter(chain.members().map(|member| member.node));
+    let has_grown = chain.allowed.is_some() && !members.contains(&Some(anew.lost));
+    members.first() == Some(&Some(anew.from))
+        && (chain.allowed == REBOOTSTRAPPED || has_taken_order && has_grown)
 }
 
 /// Plans a re-bootstrap from node `from`, or explains why it is impossible.
