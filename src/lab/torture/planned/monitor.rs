@@ -62,8 +62,8 @@ pub fn watch(site: &Site<'_>, host: Host) {
 /// Returns how long a node may take for an answer now.
 fn patience(site: &Site<'_>) -> Duration {
     let now = site.now();
-    // A chain's slow member is not removed, and sets the pace of each write.
     let record = site.record();
+    // A chain's slow member is not removed, and sets the pace of each write.
     let is_slow = !record.is_ring
         && record.faults.iter().any(|it| it.kind == "slow" && it.span.contains(now));
     // A write waits a second for its invalidations, if they come from a node of 0.1.10 that has not

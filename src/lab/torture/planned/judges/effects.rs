@@ -81,8 +81,9 @@ fn check_coordinators(record: &Record) -> Option<String> {
     let all = record.commands.iter().filter(|it| names.iter().any(|name| it.is(name)));
     // A `leave` that `join --id` has undone fails at once too, but may have handed a role on.
     let is_undone = |it: &Command| {
-        let joins = |other: &Command| other.is("join") && other.span.overlaps(it.span);
-        it.is("leave") && record.commands.iter().any(joins)
+        let Some(id) = it.number_after("leave") else { return false };
+        let returns = |other: &&Command| other.is("join") && other.number_after("--id") == Some(id);
+        record.commands.iter().filter(returns).any(|other| other.span.overlaps(it.span))
     };
     let last = last_of(&Vec::from_iter(all.filter(|it| !record.is_refused(it) || is_undone(it))))
         .filter(|it| it.is("coordinators"))?;
