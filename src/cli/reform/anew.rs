@@ -14,6 +14,9 @@ use chainring_model::chain::encoding::REBOOTSTRAPPED;
 use std::process::ExitCode;
 use std::time::Instant;
 
+/// The bits of a log index above these hold the epoch of the chain's last re-bootstrap.
+const INDEX_BITS: u32 = 40;
+
 /// A planned re-bootstrap: its source, and what it loses.
 #[derive(Debug, Eq, PartialEq)]
 struct Anew {
@@ -59,14 +62,12 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
     }
     let start = Instant::now();
     let mut refused = None;
-    let mut has_taken_order = false;
     let mut epoch = *epoch;
     while start.elapsed() < PATIENCE {
         refused = status::order(cluster, of_node, &["BEGINANEW", &epoch.to_string()]).err();
         std::thread::sleep(AGAIN);
         let now = look()?;
-        has_taken_order |= refused.is_none();
-        if is_rebootstrapped(&now, &anew, has_taken_order) {
+        if is_rebootstrapped(&now, &anew) {
             // A node that had left would take no lease.
             status::order(cluster, of_node, &["JOIN"]).map_err(|why| {
                 format!("re-bootstrapped, but run `{} join --id {node}`: {why}", me())
@@ -104,13 +105,13 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
 }
 
 /// Returns whether the planned re-bootstrap has happened. The view shows that only until another
-/// node joins. A later view could also come from the return of the lost member, so it counts only
-/// if the node has taken this command's order.
-fn is_rebootstrapped(chain: &Chain, anew: &Anew, has_taken_order: bool) -> bool {
-    let members = Vec::from_iter(chain.members().map(|member| member.node));
-    let has_grown = chain.allowed.is_some() && !members.contains(&Some(anew.lost));
-    members.first() == Some(&Some(anew.from))
-        && (chain.allowed == REBOOTSTRAPPED || has_taken_order && has_grown)
+/// node joins, but the log's index keeps the epoch in which its history began.
+fn is_rebootstrapped(chain: &Chain, anew: &Anew) -> bool {
+    let head = chain.members().next().filter(|head| head.node == Some(anew.from));
+    head.is_some_and(|head| {
+        let began = head.replica.as_ref().map(|replica| replica.committed >> INDEX_BITS);
+        chain.allowed == REBOOTSTRAPPED || began > Some(anew.epoch)
+    })
 }
 
 /// Plans a re-bootstrap from node `from`, or explains why it is impossible.
@@ -165,9 +166,8 @@ mod tests {
     use super::*;
     use crate::cli::status::{Replica, Role};
 
-    #[test]
-    fn a_chain_begins_anew_only_where_nothing_else_is_left() {
-        let place = |node: u32, role, committed: Option<u64>| NodeOfChain {
+    fn place(node: u32, role: Role, committed: Option<u64>) -> NodeOfChain {
+        NodeOfChain {
             node: Some(node),
             actor: node,
             resp: None,
@@ -186,15 +186,31 @@ mod tests {
                 wants_to_join: true,
                 unheard_by: Vec::new(),
             }),
+        }
+    }
+
+    fn chain(nodes: Vec<NodeOfChain>) -> Chain {
+        let coordinators = Vec::new();
+        Chain { chain: 1, epoch: 7, min_copies: Some(1), allowed: None, nodes, coordinators }
+    }
+
+    #[test]
+    fn only_a_new_history_at_the_named_node_counts_as_the_result() {
+        let anew = Anew { chain: 1, epoch: 7, lost: 1, from: 3, committed: 40, keys: 3 };
+        let is_done = |head, committed, allowed| {
+            let nodes = vec![place(head, Role::Head, committed), place(4, Role::Tail, committed)];
+            is_rebootstrapped(&Chain { epoch: 12, allowed, ..chain(nodes) }, &anew)
         };
-        let chain = |nodes| Chain {
-            chain: 1,
-            epoch: 7,
-            min_copies: Some(1),
-            allowed: None,
-            nodes,
-            coordinators: Vec::new(),
-        };
+        assert!(is_done(3, Some(40), REBOOTSTRAPPED), "the node has yet to install the view");
+        assert!(is_done(3, Some(8 << INDEX_BITS), Some(2)));
+        assert!(!is_done(4, Some(8 << INDEX_BITS), Some(2)), "another node was the source");
+        assert!(!is_done(3, Some(90), Some(2)), "the lost member came back, and was removed");
+        assert!(!is_done(3, Some(7 << INDEX_BITS), Some(2)), "that re-bootstrap came before");
+        assert!(!is_done(3, None, Some(2)));
+    }
+
+    #[test]
+    fn a_chain_begins_anew_only_where_nothing_else_is_left() {
         let alone = |first, third| {
             chain(vec![
                 place(1, Role::HeadAndTail, first),
