@@ -27,10 +27,13 @@ fn wish(command: &Command, id: u32, node: &Node) -> Option<Wish> {
     } else if names("leave") {
         Some(Wish::Out)
     } else {
-        let returns =
-            command.is("join") && names("--id") || command.is("force-remove") && names("--from");
+        let returns = brings_back(command, id) || command.is("force-remove") && names("--from");
         (returns || command.added == Some(id)).then_some(Wish::In)
     }
+}
+
+fn brings_back(command: &Command, id: u32) -> bool {
+    command.is("join") && command.number_after("--id") == Some(id)
 }
 
 /// Returns the command that began after all others had ended, if it has succeeded.
@@ -82,8 +85,7 @@ fn check_coordinators(record: &Record) -> Option<String> {
     // A `leave` that `join --id` has undone fails at once too, but may have handed a role on.
     let is_undone = |it: &Command| {
         let Some(id) = it.number_after("leave") else { return false };
-        let returns = |other: &&Command| other.is("join") && other.number_after("--id") == Some(id);
-        record.commands.iter().filter(returns).any(|other| other.span.overlaps(it.span))
+        record.commands.iter().any(|other| brings_back(other, id) && other.span.overlaps(it.span))
     };
     let last = last_of(&Vec::from_iter(all.filter(|it| !record.is_refused(it) || is_undone(it))))
         .filter(|it| it.is("coordinators"))?;
