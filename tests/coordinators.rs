@@ -273,6 +273,15 @@ fn a_ring_is_not_recovered_from_a_node_that_has_left() {
     eventually("it is refused", || refusal().contains("no member of the ring answers"));
 }
 
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn recover_warns_before_it_gives_up_all_replicas_of_some_keys() {
+    let mut cluster = Cluster::of(Protocol::Ring, 4);
+    cluster.until_healthy();
+    [1, 2, 3].into_iter().for_each(|id| lose(&mut cluster, id));
+    eventually("it warns", || command(&cluster, "recover").1.contains("THOSE KEYS ARE LOST"));
+}
+
 /// Each key has three replicas among five nodes, so every key has one on a surviving disk.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]

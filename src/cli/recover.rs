@@ -84,6 +84,10 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     }
     say!("If a lost node still has its disk, start it instead: this command bypasses consensus.");
     say!("{}", risk(cluster.protocol));
+    if cluster.protocol == Protocol::Ring {
+        let ring = RingReport::of(&cluster, &status::ask_each(&cluster)?);
+        ring.loss_of_keys(&lost(&groups[0])).inspect(|warning| say!("{warning}"));
+    }
     let waits = !silent.is_empty() && chains::level(&cluster).is_some_and(Level::moves_keys);
     if waits {
         say!("{OLD_PLACEMENT}");

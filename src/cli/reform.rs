@@ -117,6 +117,9 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
         "and clients that reach only them can read stale values until those nodes learn of the \
          removal."
     );
+    if let Some(warning) = before.loss_of_keys(&nodes) {
+        say!("{warning}");
+    }
     for (node, why) in &before.unasked {
         say!("Node {node} could not be asked: {why}");
     }

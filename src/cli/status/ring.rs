@@ -200,6 +200,24 @@ impl RingReport {
         )
     }
 
+    /// Returns a warning if giving these nodes up can lose whole keys, and not only recent writes.
+    pub fn loss_of_keys(&self, lost: &[u32]) -> Option<&'static str> {
+        // A member that the file lacks was forgotten.
+        let is_lost = |it: &&NodeOfRing| {
+            it.is_given_up() || it.is_holder() && it.node.is_none_or(|node| lost.contains(&node))
+        };
+        if !self.nodes.iter().any(|it| it.is_holder() && !is_lost(&it)) {
+            return Some(
+                "No member survives. ALL KEYS ARE LOST but those that joining nodes have fetched so \
+                 far. If you have a backup, restore it instead.",
+            );
+        }
+        (self.nodes.iter().filter(is_lost).count() >= self.replicas.into()).then_some(
+            "Some keys may have all their replicas on the lost nodes. THOSE KEYS ARE LOST, however \
+             old they are. If you have a backup, consider restoring it instead.",
+        )
+    }
+
     /// A few of the ranges that have no majority.
     pub fn names_of_lost(&self) -> String {
         /// Maximum number of ranges in the text output. JSON has more.
@@ -630,6 +648,21 @@ ring, epoch 7 (joint): 2 members, 3 replicas per key, 257 ranges
             differences: Vec::new(),
             full: BTreeSet::new(),
         })
+    }
+
+    #[test]
+    fn whole_keys_are_at_risk_once_as_many_nodes_are_lost_as_a_key_has_replicas() {
+        let answers = [1, 2, 3].map(|node| status(node, &[], "wait"));
+        let mut report = RingReport::of(&ring_of_three(), &answers);
+        report.nodes.push(NodeOfRing { node: Some(4), ..report.nodes[0].clone() });
+        let warning = |report: &RingReport, lost: &[u32]| report.loss_of_keys(lost).unwrap_or("");
+        assert_eq!(warning(&report, &[1, 2]), "");
+        assert!(warning(&report, &[1, 2, 3]).starts_with("Some keys"));
+        report.nodes[3].role = Role::GivenUp;
+        assert!(warning(&report, &[1, 2]).starts_with("Some keys"));
+        report.nodes[3].role = Role::Joining;
+        assert_eq!(warning(&report, &[1, 2, 4]), "");
+        assert!(warning(&report, &[1, 2, 3]).starts_with("No member survives"));
     }
 
     /// One of three coordinators is cut off, suspects all other nodes, and has a different setting.
