@@ -1,10 +1,12 @@
 //! The only member of a chain is lost with its disk, and others hold older data: the way out, by an
 //! operator's word.
 
-use crate::harness::{Cluster, eventually, role_of, run};
+use crate::harness::{Cluster, chainring, eventually, role_of, run, start};
 use crate::manual;
 use redis::Commands;
 use serde_json::{Value, json};
+use std::io::Write;
+use std::process::Stdio;
 
 /// So many keys that a learner is not done when it has been seen to be one.
 const KEYS: usize = 60_000;
@@ -106,10 +108,20 @@ fn a_chain_begins_anew_from_older_data_by_an_operators_word() {
         said.contains("--from NODE --accept-loss")
     });
 
+    let late_log = cluster.dir.path().join("log-late");
+    let mut late = chainring();
+    late.args(["force-remove", "--from", "2", "--accept-loss", "--config"]).arg(&file);
+    let mut late = start(late.stdin(Stdio::piped()), &late_log);
+    let late_has_said = |words| std::fs::read_to_string(&late_log).unwrap().contains(words);
+    eventually("a second command awaits its confirmation", || late_has_said("Type `remove`"));
+
     let (done, said) =
         on_cluster(&manual::re_bootstrap().iter().map(String::as_str).collect::<Vec<_>>());
     assert!(done && said.contains("re-bootstrapped: chain 1 is at epoch"), "{said}");
     assert!(said.contains("with the data that node 2 had at index"), "{said}");
+    writeln!(late.0.stdin.take().unwrap(), "remove").unwrap();
+    assert!(!late.0.wait().unwrap().success(), "it took another command's result for its own");
+    assert!(late_has_said("has changed meanwhile"));
     let mut connection = cluster.connect(1);
     eventually("the older data is there", || value(&mut connection).as_deref() == Some("two"));
     let size: usize = redis::cmd("DBSIZE").query(&mut connection).unwrap();

@@ -57,8 +57,12 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
     if report.chains.iter().any(|it| it.chain != *chain && is_down(it)) {
         say!("{OLD_PLACEMENT}");
     }
-    if !args.yes && !confirmed()? {
-        return Err("nothing was changed".to_string());
+    if !args.yes {
+        if !confirmed()? {
+            return Err("nothing was changed".to_string());
+        }
+        // The operator may have taken long.
+        check_still_due(&look()?, &anew)?;
     }
     let start = Instant::now();
     let mut refused = None;
@@ -82,13 +86,7 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
         }
         if now.epoch != epoch {
             // The coordinators first drop the node, if it is the lost member's learner.
-            if judge(&now, node) != Ok(Anew { epoch: now.epoch, ..anew }) {
-                return Err(format!(
-                    "chain {chain} moved to epoch {}: check `{} status` before you try again",
-                    now.epoch,
-                    me()
-                ));
-            }
+            check_still_due(&now, &anew)?;
             epoch = now.epoch;
         }
     }
@@ -101,6 +99,19 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
         "the coordinators did not decide within {} s: a majority of them must be up, and must not \
          hear from node {lost}{refused}. If most coordinators are lost, run `recover` first",
         PATIENCE.as_secs()
+    ))
+}
+
+/// Fails unless the same re-bootstrap would be planned now.
+fn check_still_due(chain: &Chain, anew: &Anew) -> Result<(), String> {
+    if judge(chain, anew.from) == Ok(Anew { epoch: chain.epoch, ..*anew }) {
+        return Ok(());
+    }
+    Err(format!(
+        "chain {} has changed meanwhile, and is at epoch {}: check `{} status` before you try again",
+        chain.chain,
+        chain.epoch,
+        me()
     ))
 }
 
