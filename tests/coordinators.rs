@@ -279,7 +279,7 @@ fn recover_warns_before_it_gives_up_all_replicas_of_some_keys() {
     let mut cluster = Cluster::of(Protocol::Ring, 4);
     cluster.until_healthy();
     [1, 2, 3].into_iter().for_each(|id| lose(&mut cluster, id));
-    eventually("it warns", || command(&cluster, "recover").1.contains("THOSE KEYS ARE LOST"));
+    eventually("it warns", || command(&cluster, "recover").1.contains("ANY SUCH KEY IS LOST"));
 }
 
 /// Each key has three replicas among five nodes, so every key has one on a surviving disk.

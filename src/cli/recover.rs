@@ -86,7 +86,9 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     say!("{}", risk(cluster.protocol));
     if cluster.protocol == Protocol::Ring {
         let ring = RingReport::of(&cluster, &status::ask_each(&cluster)?);
-        ring.loss_of_keys(&lost(&groups[0])).inspect(|warning| say!("{warning}"));
+        if let Some(warning) = ring.loss_of_keys(&cluster, |it| it.unreachable.is_some()) {
+            say!("{warning}");
+        }
     }
     let waits = !silent.is_empty() && chains::level(&cluster).is_some_and(Level::moves_keys);
     if waits {

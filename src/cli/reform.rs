@@ -102,27 +102,7 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
         Some(range) => who_is_gone(&before, range)?,
         None => all_that_are_gone(&before)?,
     };
-    let gone = list(&nodes);
-    say!(
-        "{} of {} ranges have no majority. To be removed: {gone}.",
-        before.without_majority,
-        before.ranges
-    );
-    say!("If any of them can be restarted, do that instead: its disk has the acknowledged writes.");
-    say!(
-        "This removes them permanently, from every range. Acknowledged writes that only they had \
-         are LOST,"
-    );
-    say!(
-        "and clients that reach only them can read stale values until those nodes learn of the \
-         removal."
-    );
-    if let Some(warning) = before.loss_of_keys(&nodes) {
-        say!("{warning}");
-    }
-    for (node, why) in &before.unasked {
-        say!("Node {node} could not be asked: {why}");
-    }
+    announce(&cluster, &before, &nodes, &replicas);
     if !args.yes && !confirmed()? {
         return Err("nothing was removed".to_string());
     }
@@ -157,6 +137,32 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
         PATIENCE.as_secs(),
         refused.map(|why| format!(" (a node said: {why})")).unwrap_or_default()
     ))
+}
+
+/// Says what a removal from a ring would lose.
+fn announce(cluster: &ClusterFile, ring: &RingReport, nodes: &[u32], replicas: &[String]) {
+    let gone = list(nodes);
+    say!(
+        "{} of {} ranges have no majority. To be removed: {gone}.",
+        ring.without_majority,
+        ring.ranges
+    );
+    say!("If any of them can be restarted, do that instead: its disk has the acknowledged writes.");
+    say!(
+        "This removes them permanently, from every range. Acknowledged writes that only they had \
+         are LOST,"
+    );
+    say!(
+        "and clients that reach only them can read stale values until those nodes learn of the \
+         removal."
+    );
+    let is_removed = |it: &status::NodeOfRing| replicas.contains(&it.actor.to_string());
+    if let Some(warning) = ring.loss_of_keys(cluster, is_removed) {
+        say!("{warning}");
+    }
+    for (node, why) in &ring.unasked {
+        say!("Node {node} could not be asked: {why}");
+    }
 }
 
 /// Returns a status report. With `all`, it first waits up to [`PATIENCE`] until the coordinators
