@@ -86,7 +86,7 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     say!("{}", risk(cluster.protocol));
     if cluster.protocol == Protocol::Ring {
         let ring = RingReport::of(&cluster, &status::ask_each(&cluster)?);
-        if let Some(warning) = ring.loss_of_keys(&cluster, |it| it.unreachable.is_some()) {
+        if let Some(warning) = ring.loss_of_keys(|it| it.unreachable.is_some()) {
             say!("{warning}");
         }
     }

@@ -102,7 +102,7 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
         Some(range) => who_is_gone(&before, range)?,
         None => all_that_are_gone(&before)?,
     };
-    announce(&cluster, &before, &nodes, &replicas);
+    announce(&before, &nodes, &replicas);
     if !args.yes && !confirmed()? {
         return Err("nothing was removed".to_string());
     }
@@ -140,7 +140,7 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
 }
 
 /// Says what a removal from a ring would lose.
-fn announce(cluster: &ClusterFile, ring: &RingReport, nodes: &[u32], replicas: &[String]) {
+fn announce(ring: &RingReport, nodes: &[u32], replicas: &[String]) {
     let gone = list(nodes);
     say!(
         "{} of {} ranges have no majority. To be removed: {gone}.",
@@ -157,7 +157,7 @@ fn announce(cluster: &ClusterFile, ring: &RingReport, nodes: &[u32], replicas: &
          removal."
     );
     let is_removed = |it: &status::NodeOfRing| replicas.contains(&it.actor.to_string());
-    if let Some(warning) = ring.loss_of_keys(cluster, is_removed) {
+    if let Some(warning) = ring.loss_of_keys(is_removed) {
         say!("{warning}");
     }
     for (node, why) in &ring.unasked {

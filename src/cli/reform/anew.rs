@@ -104,13 +104,14 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
 
 /// Fails unless the same re-bootstrap would be planned now.
 fn check_still_due(chain: &Chain, anew: &Anew) -> Result<(), String> {
-    if judge(chain, anew.from) == Ok(Anew { epoch: chain.epoch, ..*anew }) {
-        return Ok(());
-    }
+    let why = match judge(chain, anew.from) {
+        Ok(now) if now == Anew { epoch: chain.epoch, ..*anew } => return Ok(()),
+        Ok(_) => String::new(),
+        Err(why) => format!(" ({why})"),
+    };
     Err(format!(
-        "chain {} has changed meanwhile, and is at epoch {}: check `{} status` before you try again",
+        "chain {} has changed meanwhile{why}. Check `{} status` before you try again",
         chain.chain,
-        chain.epoch,
         me()
     ))
 }

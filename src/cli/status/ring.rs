@@ -200,32 +200,20 @@ impl RingReport {
         )
     }
 
-    /// Returns a warning if giving nodes up can lose whole keys, and not only recent writes.
-    pub fn loss_of_keys(
-        &self,
-        cluster: &ClusterFile,
-        is_lost: impl Fn(&NodeOfRing) -> bool,
-    ) -> Option<&'static str> {
+    /// Returns a warning if giving nodes up can lose whole keys, and not only recent writes. A
+    /// report has no tokens, so it cannot tell whether the ring is spread over its zones yet.
+    pub fn loss_of_keys(&self, is_lost: impl Fn(&NodeOfRing) -> bool) -> Option<&'static str> {
         let holders = self.nodes.iter().filter(|it| it.is_holder() || it.is_given_up());
-        let (lost, surviving): (Vec<_>, Vec<_>) =
-            holders.clone().partition(|it| it.is_given_up() || is_lost(it));
-        if surviving.is_empty() {
+        let lost = holders.clone().filter(|it| it.is_given_up() || is_lost(it)).count();
+        if lost == holders.count() {
             return Some(
                 "No member survives. ALL KEYS ARE LOST but those that joining nodes have fetched \
                  so far.",
             );
         }
-        let zone = |it: &NodeOfRing| cluster.zone(cluster.node(it.node?).ok()?);
-        let replicas = usize::from(self.replicas);
-        // With enough zones, no two replicas of a key share one.
-        let zones: Option<BTreeSet<_>> = holders.map(zone).collect();
-        let most_lost_replicas = match zones.is_some_and(|zones| zones.len() >= replicas) {
-            true => BTreeSet::from_iter(lost.into_iter().map(zone)).len(),
-            false => lost.len(),
-        };
-        (most_lost_replicas >= replicas).then_some(
-            "Some keys may have all their replicas on the lost nodes. ANY SUCH KEY IS LOST, \
-             however old it is.",
+        (lost >= self.replicas.into()).then_some(
+            "Some keys may have all their replicas on the lost nodes, unless zones keep those \
+             apart. ANY SUCH KEY IS LOST, however old it is.",
         )
     }
 
@@ -619,20 +607,13 @@ ring, epoch 7 (joint): 2 members, 3 replicas per key, 257 ranges
     }
 
     fn ring_of_three() -> ClusterFile {
-        ring_in(&[""; 3])
-    }
-
-    /// Builds the file of a ring with one node for each zone. An empty name stands for no zone.
-    fn ring_in(zones: &[&str]) -> ClusterFile {
-        let node = |(id, zone): (u32, &&str)| {
-            let role = if id <= 3 { format!("coordinator = 3{id}\n") } else { String::new() };
-            let zone = if zone.is_empty() { String::new() } else { format!("zone = '{zone}'\n") };
+        let node = |id: u32| {
             format!(
                 "[[node]]\nid = {id}\nudp = \"127.0.0.1:700{id}\"\nresp = \"127.0.0.1:800{id}\"\n\
-                 replica = {id}\ngateway = 1{id}\ndoor = 2{id}\n{role}{zone}"
+                 replica = {id}\ngateway = 1{id}\ndoor = 2{id}\ncoordinator = 3{id}\n"
             )
         };
-        let nodes: String = (1..).zip(zones).map(node).collect();
+        let nodes: String = (1..=3).map(node).collect();
         let cluster = ClusterFile::parse(format!("cluster = 9\nprotocol = \"ring\"\n{nodes}"));
         cluster.expect("a cluster file")
     }
@@ -668,30 +649,21 @@ ring, epoch 7 (joint): 2 members, 3 replicas per key, 257 ranges
         })
     }
 
-    /// Returns the first words of the warning for a ring with these zones, and node 4 in this role.
-    fn loss(zones: &[&str], fourth: Role, lost: &[u32]) -> &'static str {
-        let cluster = ring_in(zones);
-        let answers = [1, 2, 3, 4].map(|node| status(node, &[], "wait"));
-        let mut report = RingReport::of(&cluster, &answers);
-        report.nodes[3].role = fourth;
-        let warning = report.loss_of_keys(&cluster, |it| lost.contains(&it.actor));
-        warning.map_or("", |warning| &warning[..9])
-    }
-
     #[test]
     fn whole_keys_are_at_risk_once_as_many_nodes_are_lost_as_a_key_has_replicas() {
-        assert_eq!(loss(&[""; 4], Role::Member, &[1, 2]), "");
-        assert_eq!(loss(&[""; 4], Role::Member, &[1, 2, 3]), "Some keys");
-        assert_eq!(loss(&[""; 4], Role::GivenUp, &[1, 2]), "Some keys");
-        assert_eq!(loss(&[""; 4], Role::Joining, &[1, 2, 4]), "");
-        assert_eq!(loss(&[""; 4], Role::Joining, &[1, 2, 3]), "No member");
-    }
-
-    #[test]
-    fn the_nodes_of_one_zone_count_once_if_there_is_a_zone_for_each_replica() {
-        assert_eq!(loss(&["a", "a", "b", "c"], Role::Member, &[1, 2, 3]), "");
-        assert_eq!(loss(&["a", "a", "b", "c"], Role::Member, &[1, 3, 4]), "Some keys");
-        assert_eq!(loss(&["a", "a", "b", "b"], Role::Member, &[1, 2, 3]), "Some keys");
+        let answers = [1, 2, 3].map(|node| status(node, &[], "wait"));
+        let mut report = RingReport::of(&ring_of_three(), &answers);
+        report.nodes.push(NodeOfRing { node: Some(4), ..report.nodes[0].clone() });
+        let warning = |report: &RingReport, lost: &[u32]| {
+            report.loss_of_keys(|it| lost.contains(&it.node.unwrap())).unwrap_or("")
+        };
+        assert_eq!(warning(&report, &[1, 2]), "");
+        assert!(warning(&report, &[1, 2, 3]).starts_with("Some keys"));
+        report.nodes[3].role = Role::GivenUp;
+        assert!(warning(&report, &[1, 2]).starts_with("Some keys"));
+        report.nodes[3].role = Role::Joining;
+        assert_eq!(warning(&report, &[1, 2, 4]), "");
+        assert!(warning(&report, &[1, 2, 3]).starts_with("No member survives"));
     }
 
     /// One of three coordinators is cut off, suspects all other nodes, and has a different setting.
