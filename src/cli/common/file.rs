@@ -43,10 +43,11 @@ fn is_absent(file: &Path) -> bool {
 }
 
 /// Keeps two programs from changing a cluster file or its key at the same time, by whichever links
-/// they name it. Its directory is what is locked, since the file gets replaced.
+/// they name it. Its directory is what is locked, since the file gets replaced, or may be new.
 pub fn lock(file: &Path) -> Result<File, String> {
     let unread = |source| explain(&ConfigError::Read { path: file.to_path_buf(), source }, file);
-    let real = file.canonicalize().map_err(unread)?;
+    let is_new = is_absent(file) && base_of(file).is_dir();
+    let real = if is_new { file.to_path_buf() } else { file.canonicalize().map_err(unread)? };
     let failed = |error| format!("cannot lock {}: {error}", base_of(&real).display());
     let directory = File::open(base_of(&real)).map_err(failed)?;
     directory.lock().map_err(failed)?;

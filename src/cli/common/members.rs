@@ -165,7 +165,7 @@ pub fn fetch(file: &Path, from: &Address) -> Result<PathBuf, String> {
              and that UDP passes from here"
         )
     })?;
-    let _lock = file.exists().then(|| file::lock(file)).transpose()?;
+    let _lock = file::lock(file)?;
     let own = if file.exists() { file::load(file)? } else { file::parse(remote.file()?, file)? };
     if !remote.is_of(&own.members()) {
         return Err(format!("{} describes another cluster than that at {from}", file.display()));
