@@ -27,9 +27,10 @@ pub struct KeygenArgs {
 
 /// Makes a key, puts a new one before it, or drops the old one.
 pub fn run(args: &KeygenArgs) -> Result<ExitCode, String> {
-    let (file, cluster) = (args.cluster.file(), args.cluster.read()?);
+    let file = args.cluster.file();
     let base = base_of(&file);
     let _lock = lock(&file)?;
+    let cluster = args.cluster.read()?;
     if !cluster.sealed {
         return Err(format!(
             "{} sets `encrypted = false` (or `sealed = false`), so this cluster has no key. To \
