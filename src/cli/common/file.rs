@@ -46,8 +46,8 @@ fn is_absent(file: &Path) -> bool {
 /// they name it. Its directory is what is locked, since the file gets replaced, or may be new.
 pub fn lock(file: &Path) -> Result<File, String> {
     let unread = |source| explain(&ConfigError::Read { path: file.to_path_buf(), source }, file);
-    let is_new = is_absent(file) && base_of(file).is_dir();
-    let real = if is_new { file.to_path_buf() } else { file.canonicalize().map_err(unread)? };
+    let real = files::real_path(file).map_err(unread)?;
+    base_of(&real).metadata().map_err(unread)?;
     let failed = |error| format!("cannot lock {}: {error}", base_of(&real).display());
     let directory = File::open(base_of(&real)).map_err(failed)?;
     directory.lock().map_err(failed)?;
@@ -120,6 +120,18 @@ pub fn quoted(path: &Path) -> String {
 mod tests {
     use super::*;
     use std::fs::{Permissions, set_permissions};
+
+    #[test]
+    fn a_file_that_is_yet_to_be_written_is_locked_where_its_link_leads() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let link = dir.path().join(CLUSTER_FILE);
+        let shared = dir.path().join("shared");
+        std::os::unix::fs::symlink(shared.join(CLUSTER_FILE), &link).expect("it is ours");
+        assert!(lock(&link).is_err_and(|why| why.contains("Start a cluster")));
+        std::fs::create_dir(&shared).expect("it is ours");
+        let _lock = lock(&link).expect("the directory exists");
+        assert!(File::open(shared).expect("it exists").try_lock().is_err());
+    }
 
     #[test]
     fn hashes_that_all_can_read_are_worth_a_note() {
