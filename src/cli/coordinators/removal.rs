@@ -9,6 +9,7 @@ use crate::cli::status::{self, Report, RingReport};
 use chainring::config::{NodeConfig, Protocol};
 use chainring::internal::ClusterFile;
 use chainring::members::explain_objection;
+use chainring::status::{RingCoordinatorStatus, RingNodeStatus};
 use chainring_model::roster::{Objection, against_removal};
 use chainring_model::{chain, ring};
 use stateright::actor::Id;
@@ -53,8 +54,14 @@ fn objections(
             against_removal(&view, node.replica(), answering)
         }
         Protocol::Ring => {
-            let view = ring_view(cluster)?.decided_by(coordinators);
-            against_removal(&view, node.replica(), answering)
+            let answers = status::ask_each::<RingNodeStatus>(cluster)?;
+            let view = ring_view(cluster, &RingReport::of(cluster, &answers));
+            let view = view.decided_by(coordinators);
+            let mut asked = answers.iter().flatten().filter_map(|it| it.coordinator.as_ref());
+            let is_spare = asked.any(|it| finds_all_majorities(it, view.epoch, answering));
+            let mut objections = against_removal(&view, node.replica(), answering);
+            objections.retain(|it| *it != Objection::Needed || !is_spare);
+            objections
         }
     })
 }
@@ -69,8 +76,7 @@ fn chain_view(cluster: &ClusterFile, chain: u32) -> Result<chain::View, String> 
 
 /// Rebuilds the old ring of the newest view. A member's tokens follow from its id. With zones
 /// they also depend on earlier views, so this ring is only similar, and the nodes decide.
-fn ring_view(cluster: &ClusterFile) -> Result<ring::View, String> {
-    let report = RingReport::of(cluster, &status::ask_each(cluster)?);
+fn ring_view(cluster: &ClusterFile, report: &RingReport) -> ring::View {
     let ids = |is_wanted: fn(&&status::NodeOfRing) -> bool| {
         report.nodes.iter().filter(is_wanted).map(|node| Id::from(node.actor as usize))
     };
@@ -80,5 +86,21 @@ fn ring_view(cluster: &ClusterFile) -> Result<ring::View, String> {
     zones.retain(|replica, _| old.has(*replica));
     let old = old.spread(&zones).filter(|it| it.members() == old.members()).unwrap_or(old);
     let lost = ids(|node| node.is_given_up()).collect();
-    Ok(ring::View { lost, ..ring::View::stable(report.epoch, old) })
+    ring::View { lost, ..ring::View::stable(report.epoch, old) }
+}
+
+/// Returns whether a coordinator finds that most replicas of every key answer. It has the ring
+/// itself, so its word counts for more than the one that [`ring_view`] rebuilds.
+fn finds_all_majorities(
+    coordinator: &RingCoordinatorStatus,
+    epoch: u64,
+    answering: &BTreeSet<Id>,
+) -> bool {
+    let RingCoordinatorStatus { view, suspects, without_majority, .. } = coordinator;
+    let is_counted =
+        |actor| answering.contains(&Id::from(actor as usize)) || suspects.contains(&actor);
+    view.epoch == epoch
+        && view.lost.is_empty()
+        && *without_majority == 0
+        && view.old.iter().all(|member| is_counted(member.actor))
 }
