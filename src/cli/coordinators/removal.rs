@@ -57,10 +57,13 @@ fn objections(
             let answers = status::ask_each::<RingNodeStatus>(cluster)?;
             let view = ring_view(cluster, &RingReport::of(cluster, &answers));
             let view = view.decided_by(coordinators);
-            let mut asked = answers.iter().flatten().filter_map(|it| it.coordinator.as_ref());
-            let is_spare = asked.any(|it| finds_all_majorities(it, view.epoch, answering));
             let mut objections = against_removal(&view, node.replica(), answering);
-            objections.retain(|it| *it != Objection::Needed || !is_spare);
+            let asked = answers.iter().flatten().filter_map(|it| it.coordinator.as_ref());
+            let mut current = asked.filter(|it| it.view.epoch == view.epoch);
+            if let Some(is_needed) = current.find_map(|it| needs(it, node.replica, answering)) {
+                objections.retain(|it| *it != Objection::Needed);
+                objections.extend(is_needed.then_some(Objection::Needed));
+            }
             objections
         }
     })
@@ -89,18 +92,56 @@ fn ring_view(cluster: &ClusterFile, report: &RingReport) -> ring::View {
     ring::View { lost, ..ring::View::stable(report.epoch, old) }
 }
 
-/// Returns whether a coordinator finds that most replicas of every key answer. It has the ring
-/// itself, so its word counts for more than the one that [`ring_view`] rebuilds.
-fn finds_all_majorities(
-    coordinator: &RingCoordinatorStatus,
-    epoch: u64,
-    answering: &BTreeSet<Id>,
-) -> bool {
-    let RingCoordinatorStatus { view, suspects, without_majority, .. } = coordinator;
-    let is_counted =
-        |actor| answering.contains(&Id::from(actor as usize)) || suspects.contains(&actor);
-    view.epoch == epoch
-        && view.lost.is_empty()
-        && *without_majority == 0
-        && view.old.iter().all(|member| is_counted(member.actor))
+/// Returns whether a replica is one of a silent majority of some key's replicas, if a coordinator's
+/// status shows that. It is of the real ring, and so counts for more than [`ring_view`].
+fn needs(status: &RingCoordinatorStatus, replica: u32, answering: &BTreeSet<Id>) -> Option<bool> {
+    let RingCoordinatorStatus { view, suspects, lost_ranges, .. } = status;
+    let is_silent = |actor: &u32| !answering.contains(&Id::from(*actor as usize));
+    let mut silent = view.old.iter().map(|member| member.actor).filter(is_silent);
+    let is_complete = view.lost.is_empty()
+        && silent.all(|actor| suspects.contains(&actor))
+        && lost_ranges.len() as u64 == status.without_majority;
+    let copies = view.old.len().min(view.replicas.into());
+    let mut of_replica = lost_ranges.iter().filter(|range| range.gone.contains(&replica));
+    let is_majority = |gone: &[u32]| gone.iter().copied().filter(is_silent).count() * 2 > copies;
+    is_complete.then(|| of_replica.any(|range| is_majority(&range.gone)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use chainring::status::{RingLostStatus, RingViewStatus};
+
+    /// Returns the status of a coordinator of five members, which finds one range without a
+    /// majority.
+    fn status(suspects: &[u32], gone: &[u32]) -> RingCoordinatorStatus {
+        let ring = ring::Ring::with((1..=5).map(Id::from), 4, 3);
+        RingCoordinatorStatus {
+            actor: 9,
+            view: RingViewStatus::from(&ring::View::stable(1, ring)),
+            suspects: suspects.into(),
+            joining: Vec::new(),
+            leaving: Vec::new(),
+            without_majority: 1,
+            lost_ranges: vec![RingLostStatus { upto: "00aa".into(), gone: gone.into() }],
+            deciding: false,
+        }
+    }
+
+    #[test]
+    fn a_complete_status_decides_whether_a_replica_is_needed() {
+        let answering = BTreeSet::from([4, 5].map(Id::from));
+        let complete = status(&[1, 2, 3], &[1, 2]);
+        assert_eq!(needs(&complete, 1, &answering), Some(true));
+        assert_eq!(needs(&complete, 3, &answering), Some(false));
+        let wrongly_suspects = status(&[1, 2, 3, 4], &[1, 4]);
+        assert_eq!(needs(&wrongly_suspects, 1, &answering), Some(false));
+
+        assert_eq!(needs(&status(&[1, 2], &[1, 2]), 3, &answering), None);
+        let shortened = RingCoordinatorStatus { without_majority: 2, ..complete.clone() };
+        assert_eq!(needs(&shortened, 3, &answering), None);
+        let mut forced = complete;
+        forced.view.lost.push(2);
+        assert_eq!(needs(&forced, 3, &answering), None);
+    }
 }
