@@ -1,6 +1,7 @@
 //! Nodes in zones, of which any one may be lost.
 
 use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
+use chainring_model::ring::View;
 use redis::Commands;
 use std::collections::BTreeSet;
 
@@ -54,6 +55,14 @@ fn a_ring_that_serves_gets_zones() {
         cluster.operate(&format!("move {} --zone z{}", node + 1, node % 3)).unwrap();
     }
     eventually("status has the zones", || cluster.words().contains("z2 has nodes 3, 6"));
+    eventually("a node hands out a ring in which each key is in all zones", || {
+        let said = redis::cmd("CHAINRING").arg("RINGVIEW").query::<String>(&mut cluster.connect(0));
+        let ring = serde_json::from_str::<View>(&said.unwrap()).unwrap().old;
+        let members = Vec::from_iter(ring.members());
+        let zone = |id| members.iter().position(|member| *member == id).unwrap() % 3;
+        let zones = |token: &u64| BTreeSet::from_iter(ring.replicas(*token).into_iter().map(zone));
+        members.len() == 6 && ring.tokens.keys().all(|token| zones(token).len() == 3)
+    });
     lose_each_zone(&mut cluster);
 }
 

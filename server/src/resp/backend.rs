@@ -19,6 +19,7 @@ use chainring_commands::limits::Limits;
 use chainring_commands::shard_map::Base;
 use chainring_model::front::delivery::Member;
 use chainring_model::internal::metadata::Group;
+use chainring_model::ring;
 use futures_util::future::BoxFuture;
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,6 +64,11 @@ pub(crate) trait Backend: Send + Sync {
 
     /// Returns what the node knows of its own chain or ring, if that has all these nodes.
     fn group_with(&self, _nodes: &BTreeSet<Id>) -> Option<Group> {
+        None
+    }
+
+    /// Returns the newest view that a ring's node knows.
+    fn ring_view(&self) -> Option<ring::View> {
         None
     }
 

@@ -20,7 +20,7 @@ use chainring_commands::limits::Limits;
 use chainring_commands::shard_map::Base;
 use chainring_model::internal::metadata::Group;
 use chainring_model::kv::Key;
-use chainring_model::ring::Message;
+use chainring_model::ring::{Message, View};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt};
 use groups::Groups;
@@ -94,6 +94,10 @@ impl Backend for Node {
 
     fn group_with(&self, nodes: &BTreeSet<Id>) -> Option<Group> {
         self.context.group_with(nodes)
+    }
+
+    fn ring_view(&self) -> Option<View> {
+        self.context.newest_view(self.context.node.chain)
     }
 
     fn level(&self) -> Level {

@@ -20,6 +20,7 @@ pub(super) const CHAINRING: Command = Command {
     summary: "Commands specific to Chainring.",
     subcommands: &[
         STATUS,
+        RINGVIEW,
         BACKUP,
         JOIN,
         LEAVE,
@@ -54,6 +55,15 @@ const STATUS: Command = Command {
     summary: "Returns this node's view of its chains or its ring, as JSON. `chainring status` \
         asks all nodes.",
     run: status,
+    ..ROW
+};
+
+const RINGVIEW: Command = Command {
+    name: "RINGVIEW",
+    arity: 2,
+    summary: "Returns this node's newest view of the ring with all tokens, or nil on a chain. \
+        `chainring replace` and `forget` use it.",
+    run: ring_view,
     ..ROW
 };
 
@@ -138,6 +148,13 @@ fn status(call: &mut Call<'_>) -> CommandResult {
     Ok(Action::Reply(Reply::text(&status)))
 }
 
+fn ring_view(call: &mut Call<'_>) -> CommandResult {
+    let view = call.shared.mode.executor().ok_or(NO_NODE)?.node().ring_view();
+    // Serializing numbers and lists cannot fail.
+    let json = view.map(|view| serde_json::to_string(&view).unwrap_or_default());
+    Ok(Action::Reply(json.map_or(Reply::Nil, Reply::text)))
+}
+
 fn reform(call: &mut Call<'_>) -> CommandResult {
     order(call, MembershipRequest::Reform(epoch(call)?, actors(call)?))
 }
@@ -173,6 +190,7 @@ mod tests {
         let no_node = "ERR this server is not attached to a cluster node";
         for line in [
             "CHAINRING STATUS",
+            "CHAINRING RINGVIEW",
             "CHAINRING JOIN",
             "CHAINRING LEAVE",
             "CHAINRING REFORM 1 2",
