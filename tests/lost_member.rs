@@ -1,7 +1,7 @@
 //! The only member of a chain is lost with its disk, and others hold older data: the way out, by an
 //! operator's word.
 
-use crate::harness::{Cluster, chainring, eventually, role_of, run, start};
+use crate::harness::{Cluster, Protocol, Setup, chainring, eventually, role_of, run, start};
 use crate::manual;
 use redis::Commands;
 use serde_json::{Value, json};
@@ -145,4 +145,27 @@ fn a_chain_begins_anew_from_older_data_by_an_operators_word() {
     assert_eq!(value(&mut first).as_deref(), Some("the new history"));
     let log = std::fs::read_to_string(cluster.log_file(0)).unwrap();
     assert!(log.contains("full resync: this node has no committed prefix"), "{log}");
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
+fn a_removal_that_is_confirmed_after_the_nodes_have_returned_is_refused() {
+    let chain = (Protocol::Chain, &["--nodes", "2"][..]);
+    let ring = (Protocol::Ring, &["--nodes", "2", "--replicas", "2"][..]);
+    for (protocol, options) in [chain, ring] {
+        let mut cluster = Cluster::set_up(Setup { protocol, options, ..Setup::default() });
+        cluster.until_healthy();
+        cluster.kill(1);
+        let log = cluster.dir.path().join("log-late");
+        let said = || std::fs::read_to_string(&log).unwrap();
+        let mut late = chainring();
+        late.args(["force-remove", "--all", "--config"]).arg(cluster.file());
+        let mut late = start(late.stdin(Stdio::piped()), &log);
+        eventually("it awaits its confirmation", || said().contains("Type `remove`"));
+        cluster.restart(1);
+        cluster.until_healthy();
+        writeln!(late.0.stdin.take().unwrap(), "remove").unwrap();
+        assert!(!late.0.wait().unwrap().success(), "{}", said());
+        assert!(said().contains("the cluster has changed meanwhile"), "{}", said());
+    }
 }

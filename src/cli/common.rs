@@ -3,6 +3,7 @@
 pub mod arguments;
 pub mod chains;
 pub mod claims;
+pub mod confirm;
 pub mod directories;
 pub mod failure;
 pub mod file;

@@ -13,6 +13,7 @@ mod leavers;
 
 use crate::cli::common::Where;
 use crate::cli::common::chains::{self, OLD_PLACEMENT, Refusal, command};
+use crate::cli::common::confirm::confirm;
 use crate::cli::common::members::UNTIL_SILENT;
 use crate::cli::coordinators::group::{AGAIN, Group, command_for_count, is_running};
 use crate::cli::me;
@@ -101,7 +102,7 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     let is_as_shown =
         |old: &Group<'_>| Group::look(&cluster, old.chain).is_ok_and(|it| it.epoch == old.epoch);
     if !args.yes {
-        confirm(|| groups.iter().all(is_as_shown))?;
+        confirm(&["recover"], || groups.iter().all(is_as_shown))?;
     }
     let mut problems = Vec::new();
     let recovered = recover_each(&cluster, groups, waits, &mut problems);
@@ -151,15 +152,6 @@ fn recover_each(
     Ok(())
 }
 
-/// Asks the operator, who may take long, and then checks that what was shown still holds.
-fn confirm(still_holds: impl FnOnce() -> bool) -> Result<(), String> {
-    if !is_confirmed() {
-        return Err("nothing was changed".to_string());
-    }
-    let outdated = "nothing was changed, because the cluster has changed meanwhile: run this again";
-    still_holds().then_some(()).ok_or(outdated.to_string())
-}
-
 /// Tells the running nodes not to wait for silent chains before they use a recovered one, and not
 /// for chain 1 before they change their nodes.
 fn accept_loss(cluster: &ClusterFile, is_sure: bool) -> Result<ExitCode, String> {
@@ -189,7 +181,7 @@ fn accept_loss(cluster: &ClusterFile, is_sure: bool) -> Result<ExitCode, String>
         say!("Change one node at a time, or acknowledged writes can be LOST.");
     }
     if !is_sure {
-        confirm(|| look() == awaited && lacks_first() == is_first_lost)?;
+        confirm(&["recover"], || look() == awaited && lacks_first() == is_first_lost)?;
     }
     let answering = status::answering(cluster);
     for node in cluster.nodes.iter().filter(|node| answering.contains(&node.replica())) {
@@ -384,10 +376,4 @@ fn awaited(
 fn names(nodes: impl IntoIterator<Item = u32>) -> String {
     let nodes: Vec<_> = nodes.into_iter().map(|node| format!("node {node}")).collect();
     if nodes.is_empty() { "only forgotten nodes".to_string() } else { nodes.join(", ") }
-}
-
-fn is_confirmed() -> bool {
-    say!("Type `recover` to continue:");
-    let mut line = String::new();
-    std::io::stdin().read_line(&mut line).is_ok() && line.trim() == "recover"
 }

@@ -11,13 +11,13 @@ mod anew;
 mod chain;
 
 use crate::cli::common::Where;
+use crate::cli::common::confirm::confirm;
 use crate::cli::me;
 use crate::cli::status::{self, Answer, NodeOfRing, RingReport};
 use chainring::config::Protocol;
 use chainring::internal::ClusterFile;
 use chainring::status::RingNodeStatus;
 use clap::Args;
-use std::io::{BufRead, Write};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -47,6 +47,9 @@ pub struct ReformArgs {
 
 /// Minimum digits in a range's name, which tells it apart from a node number.
 const FEWEST_DIGITS: usize = 4;
+
+/// What confirms a removal. Scripts of earlier releases answer `give up`.
+const CONFIRMATIONS: &[&str] = &["remove", "give up"];
 
 /// How long the coordinators may take to decide.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -103,8 +106,9 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
         None => all_that_are_gone(&before)?,
     };
     announce(&before, &nodes, &replicas);
-    if !args.yes && !confirmed()? {
-        return Err("nothing was removed".to_string());
+    if !args.yes {
+        let is_as_shown = |now: RingReport| now.epoch == before.epoch && now.without_majority > 0;
+        confirm(CONFIRMATIONS, || look(&args.cluster, &cluster).is_ok_and(is_as_shown))?;
     }
     // The coordinator that proposes the view removes only the nodes that it suspects itself.
     let start = Instant::now();
@@ -293,16 +297,6 @@ fn if_they_are_lost() -> String {
 fn look(place: &Where, cluster: &ClusterFile) -> Result<RingReport, String> {
     let answers: Vec<Answer<RingNodeStatus>> = status::ask_all(place, cluster)?;
     Ok(RingReport::of(cluster, &answers))
-}
-
-fn confirmed() -> Result<bool, String> {
-    say!("Type `remove` to continue:");
-    let _ = std::io::stdout().flush();
-    let mut line = String::new();
-    let read = std::io::stdin().lock().read_line(&mut line);
-    read.map_err(|error| format!("cannot read the confirmation: {error}; pass --yes in scripts"))?;
-    // Scripts of earlier releases answer `give up`.
-    Ok(matches!(line.trim(), "remove" | "give up"))
 }
 
 fn list(nodes: &[u32]) -> String {

@@ -4,8 +4,9 @@
 //! node to restart from, and accept the loss. The command is refused while the member answers this
 //! program, or any coordinator of the deciding majority.
 
-use super::{AGAIN, PATIENCE, ReformArgs, confirmed};
+use super::{AGAIN, CONFIRMATIONS, PATIENCE, ReformArgs};
 use crate::cli::common::chains::OLD_PLACEMENT;
+use crate::cli::common::confirm::confirm;
 use crate::cli::common::plural::count;
 use crate::cli::me;
 use crate::cli::status::{self, Chain, NodeOfChain};
@@ -58,11 +59,7 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
         say!("{OLD_PLACEMENT}");
     }
     if !args.yes {
-        if !confirmed()? {
-            return Err("nothing was changed".to_string());
-        }
-        // The operator may have taken long.
-        check_still_due(&look()?, &anew)?;
+        confirm(CONFIRMATIONS, || look().and_then(|now| check_still_due(&now, &anew)).is_ok())?;
     }
     let start = Instant::now();
     let mut refused = None;

@@ -4,8 +4,9 @@
 //! they wait, since the missing disks have acknowledged writes, until an operator declares those
 //! members lost.
 
-use super::{AGAIN, PATIENCE, ReformArgs, confirmed, if_they_are_lost, list, once_suspected};
+use super::{AGAIN, CONFIRMATIONS, PATIENCE, ReformArgs, if_they_are_lost, list, once_suspected};
 use crate::cli::common::Where;
+use crate::cli::common::confirm::confirm;
 use crate::cli::me;
 use crate::cli::status::{self, Answer, Chain, Report};
 use chainring::internal::ClusterFile;
@@ -32,11 +33,11 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile) -> Result<ExitCode, 
             return Err("say what to remove: a node id, or `--all`".to_string());
         }
     };
-    let report = once_suspected(args.all, || look(&args.cluster, cluster), unsuspected)?;
-    let lost = match named {
-        Some(node) => vec![one(&report, node)?],
-        None => all(&report)?,
+    let plan = |report: Report| match named {
+        Some(node) => one(&report, node).map(|lost| vec![lost]),
+        None => all(&report),
     };
+    let lost = plan(once_suspected(args.all, || look(&args.cluster, cluster), unsuspected)?)?;
     for Lost { chain, nodes, left, .. } in &lost {
         say!("chain {chain}: to be removed: {}; remaining: {}.", list(nodes), list(left));
     }
@@ -46,8 +47,11 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile) -> Result<ExitCode, 
          only on"
     );
     say!("their disks until other nodes join.");
-    if !args.yes && !confirmed()? {
-        return Err("nothing was removed".to_string());
+    if !args.yes {
+        let is_as_shown = |now| now == lost;
+        confirm(CONFIRMATIONS, || {
+            look(&args.cluster, cluster).and_then(plan).is_ok_and(is_as_shown)
+        })?;
     }
     for lost in &lost {
         give_up(&args.cluster, cluster, lost)?;
