@@ -190,7 +190,6 @@ mod tests {
         let no_node = "ERR this server is not attached to a cluster node";
         for line in [
             "CHAINRING STATUS",
-            "CHAINRING RINGVIEW",
             "CHAINRING JOIN",
             "CHAINRING LEAVE",
             "CHAINRING REFORM 1 2",
@@ -210,5 +209,10 @@ mod tests {
         ] {
             assert_eq!(reply_to(line), "ERR value is not an integer or out of range", "{line}");
         }
+    }
+
+    #[test]
+    fn only_a_ring_has_a_view_with_tokens() {
+        assert_eq!(reply_to("CHAINRING RINGVIEW"), "Nil");
     }
 }
