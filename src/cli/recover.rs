@@ -102,7 +102,7 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     let is_as_shown =
         |old: &Group<'_>| Group::look(&cluster, old.chain).is_ok_and(|it| it.epoch == old.epoch);
     if !args.yes {
-        confirm(&["recover"], || groups.iter().all(is_as_shown))?;
+        confirm(&["recover"], || Ok(groups.iter().all(is_as_shown)))?;
     }
     let mut problems = Vec::new();
     let recovered = recover_each(&cluster, groups, waits, &mut problems);
@@ -181,7 +181,7 @@ fn accept_loss(cluster: &ClusterFile, is_sure: bool) -> Result<ExitCode, String>
         say!("Change one node at a time, or acknowledged writes can be LOST.");
     }
     if !is_sure {
-        confirm(&["recover"], || look() == awaited && lacks_first() == is_first_lost)?;
+        confirm(&["recover"], || Ok(look() == awaited && lacks_first() == is_first_lost))?;
     }
     let answering = status::answering(cluster);
     for node in cluster.nodes.iter().filter(|node| answering.contains(&node.replica())) {

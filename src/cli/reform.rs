@@ -107,8 +107,13 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
     };
     announce(&before, &nodes, &replicas);
     if !args.yes {
-        let is_as_shown = |now: RingReport| now.epoch == before.epoch && now.without_majority > 0;
-        confirm(CONFIRMATIONS, || look(&args.cluster, &cluster).is_ok_and(is_as_shown))?;
+        confirm(CONFIRMATIONS, || {
+            let now = look(&args.cluster, &cluster)?;
+            let is_back = |it: &NodeOfRing| {
+                it.unreachable.is_none() && it.node.is_some_and(|node| nodes.contains(&node))
+            };
+            Ok(now.without_majority > 0 || !now.nodes.iter().any(is_back))
+        })?;
     }
     // The coordinator that proposes the view removes only the nodes that it suspects itself.
     let start = Instant::now();

@@ -2,7 +2,10 @@
 
 /// Waits until one of `words` is typed, of which the prompt names the first. That may take long, so
 /// `still_holds` then checks that what the operator was shown is still true.
-pub fn confirm(words: &[&str], still_holds: impl FnOnce() -> bool) -> Result<(), String> {
+pub fn confirm(
+    words: &[&str],
+    still_holds: impl FnOnce() -> Result<bool, String>,
+) -> Result<(), String> {
     say!("Type `{}` to continue:", words[0]);
     let mut line = String::new();
     let read = std::io::stdin().read_line(&mut line);
@@ -11,5 +14,5 @@ pub fn confirm(words: &[&str], still_holds: impl FnOnce() -> bool) -> Result<(),
         return Err("nothing was changed".to_string());
     }
     let outdated = "nothing was changed, because the cluster has changed meanwhile: run this again";
-    still_holds().then_some(()).ok_or(outdated.to_string())
+    still_holds()?.then_some(()).ok_or(outdated.to_string())
 }

@@ -59,7 +59,7 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
         say!("{OLD_PLACEMENT}");
     }
     if !args.yes {
-        confirm(CONFIRMATIONS, || look().and_then(|now| check_still_due(&now, &anew)).is_ok())?;
+        confirm(CONFIRMATIONS, || check_still_due(&look()?, &anew).map(|()| true))?;
     }
     let start = Instant::now();
     let mut refused = None;

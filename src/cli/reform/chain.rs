@@ -33,11 +33,11 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile) -> Result<ExitCode, 
             return Err("say what to remove: a node id, or `--all`".to_string());
         }
     };
-    let plan = |report: Report| match named {
-        Some(node) => one(&report, node).map(|lost| vec![lost]),
-        None => all(&report),
+    let report = once_suspected(args.all, || look(&args.cluster, cluster), unsuspected)?;
+    let lost = match named {
+        Some(node) => vec![one(&report, node)?],
+        None => all(&report)?,
     };
-    let lost = plan(once_suspected(args.all, || look(&args.cluster, cluster), unsuspected)?)?;
     for Lost { chain, nodes, left, .. } in &lost {
         say!("chain {chain}: to be removed: {}; remaining: {}.", list(nodes), list(left));
     }
@@ -48,15 +48,19 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile) -> Result<ExitCode, 
     );
     say!("their disks until other nodes join.");
     if !args.yes {
-        let is_as_shown = |now| now == lost;
-        confirm(CONFIRMATIONS, || {
-            look(&args.cluster, cluster).and_then(plan).is_ok_and(is_as_shown)
-        })?;
+        confirm(CONFIRMATIONS, || Ok(!has_any_returned(&look(&args.cluster, cluster)?, &lost)))?;
     }
     for lost in &lost {
         give_up(&args.cluster, cluster, lost)?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns whether one of the members that are to be removed answers again.
+fn has_any_returned(now: &Report, lost: &[Lost]) -> bool {
+    let members = now.chains.iter().flat_map(Chain::members);
+    let mut answering = members.filter(|member| member.unreachable.is_none());
+    answering.any(|member| lost.iter().any(|it| it.actors.contains(&member.actor)))
 }
 
 fn give_up(place: &Where, cluster: &ClusterFile, lost: &Lost) -> Result<(), String> {
