@@ -150,10 +150,13 @@ fn a_chain_begins_anew_from_older_data_by_an_operators_word() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow: run `cargo test --release --workspace`")]
 fn a_removal_that_is_confirmed_after_the_nodes_have_returned_is_refused() {
-    let chain = (Protocol::Chain, &["--nodes", "2"][..]);
-    let ring = (Protocol::Ring, &["--nodes", "2", "--replicas", "2"][..]);
-    for (protocol, options) in [chain, ring] {
-        let mut cluster = Cluster::set_up(Setup { protocol, options, ..Setup::default() });
+    let chain = (Protocol::Chain, &["--nodes", "2"][..], "min-copies = 2\n");
+    let ring = (Protocol::Ring, &["--nodes", "2", "--replicas", "2"][..], "");
+    for (protocol, options, setting) in [chain, ring] {
+        let mut cluster = Cluster::create(Setup { protocol, options, ..Setup::default() });
+        let text = std::fs::read_to_string(cluster.file()).unwrap();
+        std::fs::write(cluster.file(), format!("{setting}{text}")).unwrap();
+        cluster.restart_all();
         cluster.until_healthy();
         cluster.kill(1);
         let log = cluster.dir.path().join("log-late");
