@@ -41,14 +41,21 @@ fn the_plans_of_the_repository_pass() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../plans");
     let plans = Vec::from_iter(fs::read_dir(folder).unwrap().map(|it| it.unwrap().path()));
     assert!(!plans.is_empty());
-    for plan in plans {
-        let scratch = Scratch::new("plans");
-        let run = Run::of_success(search(&scratch).args(["--seeds", &seed(), "--plan"]).arg(&plan));
-        let expected = fs::read_to_string(&plan).unwrap().matches("command has to fail").count();
-        let failed = run.output.matches(": exit 1").count();
-        let is_whole = !run.output.contains("skipped") && failed == expected;
-        assert!(is_whole, "{}\n{}", plan.display(), run.output);
-    }
+    // This is by far the longest test, and would otherwise end on one core.
+    std::thread::scope(|scope| {
+        for half in plans.chunks(plans.len().div_ceil(2)) {
+            scope.spawn(|| half.iter().for_each(|plan| assert_passes(plan)));
+        }
+    });
+}
+
+fn assert_passes(plan: &Path) {
+    let scratch = Scratch::new(plan.file_stem().unwrap().to_str().unwrap());
+    let run = Run::of_success(search(&scratch).args(["--seeds", &seed(), "--plan"]).arg(plan));
+    let expected = fs::read_to_string(plan).unwrap().matches("command has to fail").count();
+    let failed = run.output.matches(": exit 1").count();
+    let is_whole = !run.output.contains("skipped") && failed == expected;
+    assert!(is_whole, "{}\n{}", plan.display(), run.output);
 }
 
 #[test]
