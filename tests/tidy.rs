@@ -95,9 +95,9 @@ fn an_ignored_test_says_why_and_a_skipped_one_that_it_was() {
 /// CI runs the ignored unit tests of every crate, but builds only some test programs in `release`.
 #[test]
 fn ci_runs_each_test_that_plain_cargo_ignores() {
-    let script = files::read(".ci/run").text;
-    let list = script.split("\nslow_programs=(").nth(1).and_then(|rest| rest.split(')').next());
-    let listed = Vec::from_iter(list.expect(".ci/run has the list").split_whitespace());
+    let scripts = [".ci/run", ".ci/slow"].map(|path| files::read(path).text);
+    let lists = scripts.iter().map(|it| it.split_once("slow_programs=(")?.1.split(')').next());
+    let listed = Vec::from_iter(lists.flat_map(|it| it.expect("it has a list").split_whitespace()));
     let mut found = Vec::new();
     for file in with_ending("rs") {
         let is_ignored = |line: &str| line.trim().starts_with("#[cfg_attr(debug_assertions");
@@ -111,7 +111,7 @@ fn ci_runs_each_test_that_plain_cargo_ignores() {
             }
         }
     }
-    assert_none("Mend these, or .ci/run", &found);
+    assert_none("Mend these, or the list in .ci/run or .ci/slow", &found);
 }
 
 /// Returns the name of the test program that has this file, or `None` for a file of a crate.
