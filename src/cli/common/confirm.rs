@@ -1,7 +1,7 @@
 //! Asks an operator to confirm a command that can lose data.
 
 /// Waits until one of `words` is typed, of which the prompt names the first. That may take long, so
-/// `still_holds` then checks that what the operator was shown is still true.
+/// `still_holds` then checks that the command should still go on.
 pub fn confirm(
     words: &[&str],
     still_holds: impl FnOnce() -> Result<bool, String>,

@@ -48,7 +48,10 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile) -> Result<ExitCode, 
     );
     say!("their disks until other nodes join.");
     if !args.yes {
-        confirm(CONFIRMATIONS, || Ok(!has_any_returned(&look(&args.cluster, cluster)?, &lost)))?;
+        confirm(CONFIRMATIONS, || {
+            let now = look(&args.cluster, cluster)?;
+            Ok(lost.iter().all(|it| is_still_right(it, &report, &now)))
+        })?;
     }
     for lost in &lost {
         give_up(&args.cluster, cluster, lost)?;
@@ -56,11 +59,17 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile) -> Result<ExitCode, 
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns whether one of the members that are to be removed answers again.
-fn has_any_returned(now: &Report, lost: &[Lost]) -> bool {
-    let members = now.chains.iter().flat_map(Chain::members);
-    let mut answering = members.filter(|member| member.unreachable.is_none());
-    answering.any(|member| lost.iter().any(|it| it.actors.contains(&member.actor)))
+/// Returns whether no member that is to be removed has returned, and the others have not all failed
+/// since the plan was made. They may have been down before: that is the way to `--from`.
+fn is_still_right(lost: &Lost, before: &Report, now: &Report) -> bool {
+    let answering = |report: &Report| {
+        let chains = report.chains.iter().filter(|it| it.chain == lost.chain);
+        let members = chains.flat_map(Chain::members).filter(|it| it.unreachable.is_none());
+        Vec::from_iter(members.map(|member| member.actor))
+    };
+    let now = answering(now);
+    let have_failed = now.is_empty() && !answering(before).is_empty();
+    !have_failed && !now.iter().any(|actor| lost.actors.contains(actor))
 }
 
 fn give_up(place: &Where, cluster: &ClusterFile, lost: &Lost) -> Result<(), String> {
@@ -260,6 +269,10 @@ mod tests {
         assert!(all(&heard).is_err_and(|why| why.contains("heard by a coordinator")));
         assert_eq!((unsuspected(&heard), unsuspected(&gone)), (vec![2], vec![]));
         let nobody = report(nodes(false), decide(&[1, 2]));
+        let planned = one(&gone, 2).expect("node 2 is gone");
+        assert!(is_still_right(&planned, &gone, &gone));
+        assert!(!is_still_right(&planned, &gone, &nobody), "node 1 has failed meanwhile");
+        assert!(is_still_right(&planned, &nobody, &nobody), "it was down before");
         assert!(all(&nobody).is_err_and(|why| why.contains("no member of chain 1 would be left")));
     }
 }
