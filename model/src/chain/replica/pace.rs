@@ -8,6 +8,10 @@
 //!
 //! No write waits long, even if the learner stalls or gets its changes in slow, large messages. The
 //! tail then commits what has waited, starts over, and halves those messages.
+//!
+//! After the handover, writes wait for all that the learner lacks. How long that takes depends on
+//! the link, and not only on the bytes. So the tail also measures how old those entries can be. If
+//! the learner keeps within [`MAX_LAG`] of the tail, it gets the rest in about that time.
 
 use super::{PART_BYTES, Replica, State};
 use crate::chain::wire::PARTIAL_FAILURES;
@@ -22,6 +26,9 @@ use std::time::Duration;
 /// How long an entry waits at most, unless the deadline of writes is shorter than usual.
 const MAX_WAIT: Duration = Duration::from_millis(1500);
 
+/// How far a learner may be behind at the handover, unless it lacks next to nothing.
+const MAX_LAG: Duration = Duration::from_secs(1);
+
 /// The limit on a tail's commits.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub(crate) struct Pace {
@@ -34,13 +41,15 @@ pub(crate) struct Pace {
     waiting: VecDeque<(u64, Duration)>,
     /// The soft limit on the bytes of one `Changes`.
     changes_bytes: usize,
+    /// An earlier commit index, and the time since. It is renewed when the learner reaches it.
+    earlier: Option<(u64, Duration)>,
 }
 
 impl Pace {
     /// Begins when the learner has the entries up to `upto`.
     fn new(committed: u64, upto: u64, changes_bytes: usize) -> Self {
         let limit = committed + committed.saturating_sub(upto) / 2;
-        Pace { limit, counted: upto, waiting: VecDeque::new(), changes_bytes }
+        Pace { limit, counted: upto, waiting: VecDeque::new(), changes_bytes, earlier: None }
     }
 }
 
@@ -55,9 +64,21 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         state.pace.as_ref().map_or(self.changes_bytes, |pace| pace.changes_bytes)
     }
 
+    /// Returns whether the entries after `upto` are all younger than [`MAX_LAG`].
+    pub(super) fn keeps_up(&self, state: &State<S>, upto: u64) -> bool {
+        let earlier = state.pace.as_ref().and_then(|pace| pace.earlier);
+        earlier.is_some_and(|(index, age)| index <= upto && age <= MAX_LAG)
+    }
+
     /// Raises the limit when the learner has caught up with the entries up to `upto`.
     pub(super) fn pace(&self, id: Id, state: &mut State<S>, upto: u64, out: &mut Out<Actor<S, M>>) {
+        let earlier = state.pace.as_ref().and_then(|pace| pace.earlier);
+        // No time is counted for a small backlog, which also keeps the models finite.
+        let earlier = earlier.filter(|(index, _)| *index > upto).or_else(|| {
+            (!self.lacks_little(state, upto)).then_some((state.committed, Duration::ZERO))
+        });
         let pace = state.pace.get_or_insert(Pace::new(state.committed, upto, self.changes_bytes));
+        pace.earlier = earlier;
         let earned = upto.min(state.committed).saturating_sub(pace.counted) / 2;
         if earned > 0 {
             pace.limit += earned;
@@ -75,6 +96,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         pace.waiting.retain(|(index, _)| *index > state.committed);
         let interval = self.timeouts.views.heartbeat.end;
         pace.waiting.iter_mut().for_each(|(_, waited)| *waited += interval);
+        pace.earlier = pace.earlier.map(|(index, age)| (index, age + interval));
         let max_wait = self.timeouts.deadline.map_or(MAX_WAIT, |it| MAX_WAIT.min(it * 3 / 5));
         if pace.waiting.front().is_some_and(|(_, waited)| *waited >= max_wait) {
             *pace = Pace::new(durable, pace.counted, PART_BYTES.max(pace.changes_bytes / 2));

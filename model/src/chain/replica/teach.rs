@@ -61,6 +61,11 @@ use std::ops::{Bound, Range};
 /// learner might never get below a smaller limit.
 const MAX_HANDOVER_BYTES: usize = 256 * PART_BYTES;
 
+/// A tail hands over so many entries, of so many bytes in all, however slow the learner has been.
+/// They take about a second at 50 kbit/s.
+const FEW_ENTRIES: usize = 8;
+const FEW_BYTES: usize = 4096;
+
 /// Changes of over [`PART_BYTES`] take no entry that would bring them above 6 MiB, so that a peer
 /// of any feature level accepts them.
 const MAX_CHANGES_BYTES: usize = 6_291_456;
@@ -199,6 +204,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let hands_over = awaits_handover
             && (!self.waits_for_head(state) || !self.keeps(Rule::DoubtEndsFirst))
             && lacks <= self.part_rows as u64
+            && (!self.paces(state) || self.keeps_up(state, upto) || self.lacks_little(state, upto))
             && (lacks == 0 || self.is_backlog_small(state, upto + 1));
         if awaits_handover && !hands_over && self.paces(state) {
             self.pace(id, state.to_mut(), upto, out);
@@ -288,6 +294,25 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 bytes += row.map_or(0, |row| row.bytes());
                 bytes <= max_bytes
             })
+    }
+
+    /// Returns whether the entries after `upto` are few and short, with their keys and replies.
+    pub(super) fn lacks_little(&self, state: &State<S>, upto: u64) -> bool {
+        if state.committed.saturating_sub(upto) > FEW_ENTRIES as u64 {
+            return false;
+        }
+        let (own, last) = (Key::Log(upto.min(state.committed)), Key::Log(state.committed));
+        let log = state.page(Bound::Excluded(&own), Bound::Included(&last), FEW_ENTRIES);
+        let mut bytes = 0;
+        log.iter().all(|(_, entry)| {
+            let lane = entry.touched().map(|(id, _)| self.lane(&id));
+            let data = entry.keys().map(|key| Key::Data(key.clone()));
+            data.chain(lane).all(|key| {
+                bytes += state.store.get(&key).map_or(0, |row| row.bytes());
+                bytes += if let Key::Data(key) = &key { 2 * key.len() } else { 0 };
+                bytes <= FEW_BYTES
+            })
+        })
     }
 
     /// Sends the rows written by the retained entries since index `from`, up to one message's

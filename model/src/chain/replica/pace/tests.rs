@@ -1,5 +1,7 @@
 use crate::chain::replica::tests::*;
-use crate::chain::{Message, Term, Timer};
+use crate::chain::{Entry, Message, Row, Term, Timer};
+use crate::kv::Outcome;
+use crate::store::Store;
 use std::time::Duration;
 
 const LEARNER: usize = 2;
@@ -138,4 +140,68 @@ fn a_tail_that_slows_writes_down_hands_over_a_backlog_of_one_message() {
         assert!(sent.iter().any(|(_, msg)| matches!(msg, Message::Changes(_))));
         assert_eq!(tail.knows().has_handed_over(1.into()), hands_over);
     }
+}
+
+/// Returns a tail whose learner has just reported that it lacks eight entries of 5,000 bytes.
+fn tail_with_a_backlog() -> Tested {
+    let mut tail = started(replica().at_level(4), 1, view(5, &[1], Some((LEARNER, 5))), []);
+    (1..=8).for_each(|index| _ = tail.writes(long_entry(index, 5000)));
+    after_report(&mut tail, 0);
+    assert!(!tail.knows().has_handed_over(1.into()), "the link's speed is not known yet");
+    tail
+}
+
+#[test]
+fn a_tail_hands_over_only_entries_of_the_last_second() {
+    for (intervals, upto, hands_over) in [(16, 8, true), (17, 8, false), (1, 7, false)] {
+        let mut tail = tail_with_a_backlog();
+        tail.writes(long_entry(9, 5000));
+        after_intervals(&mut tail, intervals);
+        after_report(&mut tail, upto);
+        assert_eq!(tail.knows().has_handed_over(1.into()), hands_over, "{intervals}, {upto}");
+    }
+}
+
+#[test]
+fn the_lag_is_measured_anew_when_the_learner_has_made_up_for_it() {
+    for (upto, hands_over) in [(8, true), (7, false)] {
+        let mut tail = tail_with_a_backlog();
+        tail.writes(long_entry(9, 5000));
+        after_intervals(&mut tail, 100);
+        after_report(&mut tail, upto);
+        tail.writes(long_entry(10, 5000));
+        assert_eq!(after_report(&mut tail, 9), 10);
+        assert_eq!(tail.knows().has_handed_over(1.into()), hands_over, "{upto}");
+    }
+}
+
+#[test]
+fn a_few_short_entries_are_handed_over_at_once() {
+    for (entries, key_bytes, bytes, hands_over) in [
+        (8, 1, 510, true),
+        (8, 1, 511, false),
+        (9, 1, 1, false),
+        (8, 255, 2, true),
+        (8, 256, 2, false),
+    ] {
+        let mut tail = started(replica().at_level(4), 1, view(5, &[1], Some((LEARNER, 5))), []);
+        let key = "k".repeat(key_bytes);
+        for index in 1..=entries {
+            tail.writes(Entry { key: key.as_str().into(), ..long_entry(index, bytes) });
+        }
+        after_report(&mut tail, 0);
+        let has_handed_over = tail.knows().has_handed_over(1.into());
+        assert_eq!(has_handed_over, hands_over, "{entries}, {key_bytes}, {bytes}");
+    }
+}
+
+#[test]
+fn a_long_reply_counts_towards_the_backlog() {
+    let mut tail = started(replica().at_level(4), 1, view(5, &[1], Some((LEARNER, 5))), []);
+    tail.writes(entry(1));
+    let outcome = Outcome::of_runs(vec![Some(vec![b'v'; 5000].into())]);
+    let mut state = tail.knows().clone();
+    assert!(replica().lacks_little(&state, 0));
+    state.store.put(replica().lane(&op_id(1)), Row::Lane { incarnation: 1, seq: 1, outcome });
+    assert!(!replica().lacks_little(&state, 0));
 }
