@@ -2,6 +2,7 @@
 
 pub use crate::busy::policy::BusyPolicy;
 pub use crate::chain::obsolete::without_partial_failures;
+pub use crate::chain::replica::views::INDEX_BITS;
 pub use crate::chain::stores::with_store;
 pub use crate::chain::wire::{PARTIAL_FAILURES, READS_AHEAD};
 pub use crate::clocks::actor::ClockActor;

@@ -70,7 +70,7 @@ mod resync;
 mod rollback;
 mod teach;
 mod updates;
-mod views;
+pub(crate) mod views;
 
 pub use compat::SCAN_KEYS;
 pub(crate) use disk::DiskCheck;

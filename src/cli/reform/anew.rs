@@ -12,11 +12,9 @@ use crate::cli::me;
 use crate::cli::status::{self, Chain, NodeOfChain};
 use chainring::internal::ClusterFile;
 use chainring_model::chain::encoding::REBOOTSTRAPPED;
+use chainring_model::internal::INDEX_BITS;
 use std::process::ExitCode;
 use std::time::Instant;
-
-/// The bits of a log index above these hold the epoch of the chain's last re-bootstrap.
-const INDEX_BITS: u32 = 40;
 
 /// A planned re-bootstrap: its source, and what it loses.
 #[derive(Debug, Eq, PartialEq)]

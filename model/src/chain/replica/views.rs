@@ -40,7 +40,7 @@ use std::ops::Bound;
 
 /// Number of low bits of a log index that count entries. The high bits hold the epoch of the last
 /// re-bootstrap.
-const INDEX_BITS: u32 = 40;
+pub const INDEX_BITS: u32 = 40;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Forwards an operator's re-bootstrap request to the coordinators, provided that this replica
