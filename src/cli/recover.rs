@@ -13,7 +13,7 @@ mod leavers;
 
 use crate::cli::common::Where;
 use crate::cli::common::chains::{self, OLD_PLACEMENT, Refusal, command};
-use crate::cli::common::confirm::confirm;
+use crate::cli::common::confirm::{confirm, unchanged};
 use crate::cli::common::members::UNTIL_SILENT;
 use crate::cli::coordinators::group::{AGAIN, Group, command_for_count, is_running};
 use crate::cli::me;
@@ -99,10 +99,9 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
         "The lost nodes must stay off: together they could serve clients as a second cluster, \
          whose writes would be LOST."
     );
-    let is_as_shown =
-        |old: &Group<'_>| Group::look(&cluster, old.chain).is_ok_and(|it| it.epoch == old.epoch);
+    let recheck = |old: &Group<'_>| unchanged(Group::look(&cluster, old.chain)?.epoch == old.epoch);
     if !args.yes {
-        confirm(&["recover"], || Ok(groups.iter().all(is_as_shown)))?;
+        confirm(&["recover"], "nothing was changed", || groups.iter().try_for_each(recheck))?;
     }
     let mut problems = Vec::new();
     let recovered = recover_each(&cluster, groups, waits, &mut problems);
@@ -181,7 +180,8 @@ fn accept_loss(cluster: &ClusterFile, is_sure: bool) -> Result<ExitCode, String>
         say!("Change one node at a time, or acknowledged writes can be LOST.");
     }
     if !is_sure {
-        confirm(&["recover"], || Ok(look() == awaited && lacks_first() == is_first_lost))?;
+        let recheck = || unchanged(look() == awaited && lacks_first() == is_first_lost);
+        confirm(&["recover"], "nothing was changed", recheck)?;
     }
     let answering = status::answering(cluster);
     for node in cluster.nodes.iter().filter(|node| answering.contains(&node.replica())) {

@@ -11,7 +11,7 @@ mod anew;
 mod chain;
 
 use crate::cli::common::Where;
-use crate::cli::common::confirm::confirm;
+use crate::cli::common::confirm::{confirm, unchanged};
 use crate::cli::me;
 use crate::cli::status::{self, Answer, NodeOfRing, RingReport};
 use chainring::config::Protocol;
@@ -107,12 +107,12 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
     };
     announce(&before, &nodes, &replicas);
     if !args.yes {
-        confirm(CONFIRMATIONS, || {
+        confirm(CONFIRMATIONS, "nothing was removed", || {
             let now = look(&args.cluster, &cluster)?;
             let is_back = |it: &NodeOfRing| {
                 it.unreachable.is_none() && it.node.is_some_and(|node| nodes.contains(&node))
             };
-            Ok(now.without_majority > 0 || !now.nodes.iter().any(is_back))
+            unchanged(now.without_majority > 0 || !now.nodes.iter().any(is_back))
         })?;
     }
     // The coordinator that proposes the view removes only the nodes that it suspects itself.

@@ -57,7 +57,7 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile, node: u32) -> Result
         say!("{OLD_PLACEMENT}");
     }
     if !args.yes {
-        confirm(CONFIRMATIONS, || check_still_due(&look()?, &anew).map(|()| true))?;
+        confirm(CONFIRMATIONS, "nothing was changed", || check_still_due(&look()?, &anew))?;
     }
     let start = Instant::now();
     let mut refused = None;

@@ -6,7 +6,7 @@
 
 use super::{AGAIN, CONFIRMATIONS, PATIENCE, ReformArgs, if_they_are_lost, list, once_suspected};
 use crate::cli::common::Where;
-use crate::cli::common::confirm::confirm;
+use crate::cli::common::confirm::{confirm, unchanged};
 use crate::cli::me;
 use crate::cli::status::{self, Answer, Chain, Report};
 use chainring::internal::ClusterFile;
@@ -48,9 +48,9 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile) -> Result<ExitCode, 
     );
     say!("their disks until other nodes join.");
     if !args.yes {
-        confirm(CONFIRMATIONS, || {
+        confirm(CONFIRMATIONS, "nothing was removed", || {
             let now = look(&args.cluster, cluster)?;
-            Ok(lost.iter().all(|it| is_still_right(it, &report, &now)))
+            unchanged(lost.iter().all(|it| is_still_right(it, &report, &now)))
         })?;
     }
     for lost in &lost {
@@ -61,6 +61,9 @@ pub(super) fn run(args: &ReformArgs, cluster: &ClusterFile) -> Result<ExitCode, 
 
 /// Returns whether no member that is to be removed has returned, and the others have not all failed
 /// since the plan was made. They may have been down before: that is the way to `--from`.
+///
+/// No write depends on this check. A member that fails after it is like one that fails just after
+/// the decision, and the removed members keep their data while the coordinators hear no other one.
 fn is_still_right(lost: &Lost, before: &Report, now: &Report) -> bool {
     let answering = |report: &Report| {
         let chains = report.chains.iter().filter(|it| it.chain == lost.chain);
