@@ -1,7 +1,7 @@
 //! Nodes in zones, of which any one may be lost.
 
 use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
-use chainring_model::ring::View;
+use chainring::config::NodeConfig;
 use redis::Commands;
 use std::collections::BTreeSet;
 
@@ -14,6 +14,16 @@ fn six_nodes(protocol: Protocol, options: &[&str]) -> Cluster {
     let mut connection = cluster.connect(0);
     (0..KEYS).for_each(|key| answer(|| connection.set(key, 0)));
     cluster
+}
+
+/// Asks why the first of two silent replicas may not be removed, while all coordinators answer.
+fn objection(cluster: &Cluster, silent: [usize; 2]) -> Option<String> {
+    let nodes = chainring::config::Cluster::read(&cluster.file()).unwrap().nodes;
+    let silent = silent.map(|node| nodes[node].replica());
+    let actors = |node: &NodeConfig| [node.replica(), node.coordinator_actor()];
+    let answering = nodes.iter().flat_map(actors).filter(|actor| !silent.contains(actor));
+    let ids = Vec::from_iter([silent[0]].into_iter().chain(answering).map(usize::from));
+    redis::cmd("CHAINRING").arg("OBJECTION").arg(0).arg(ids).query(&mut cluster.connect(0)).unwrap()
 }
 
 /// Kills the nodes of each zone in turn, and reads and writes every key without them.
@@ -55,14 +65,10 @@ fn a_ring_that_serves_gets_zones() {
         cluster.operate(&format!("move {} --zone z{}", node + 1, node % 3)).unwrap();
     }
     eventually("status has the zones", || cluster.words().contains("z2 has nodes 3, 6"));
-    eventually("a node hands out a ring in which each key is in all zones", || {
-        let said = redis::cmd("CHAINRING").arg("RINGVIEW").query::<String>(&mut cluster.connect(0));
-        let ring = serde_json::from_str::<View>(&said.unwrap()).unwrap().old;
-        let members = Vec::from_iter(ring.members());
-        let zone = |id| members.iter().position(|member| *member == id).unwrap() % 3;
-        let zones = |token: &u64| BTreeSet::from_iter(ring.replicas(*token).into_iter().map(zone));
-        members.len() == 6 && ring.tokens.keys().all(|token| zones(token).len() == 3)
+    eventually("no key has two replicas in one zone", || {
+        (0..3).all(|zone| objection(&cluster, [zone, zone + 3]).is_none())
     });
+    assert_eq!(objection(&cluster, [0, 1]).as_deref(), Some("needed"));
     lose_each_zone(&mut cluster);
 }
 

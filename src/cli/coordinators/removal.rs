@@ -10,7 +10,6 @@ use crate::cli::status::{self, Report, RingReport};
 use chainring::config::{NodeConfig, Protocol};
 use chainring::internal::ClusterFile;
 use chainring::members::explain_objection;
-use chainring::status::RingNodeStatus;
 use chainring_model::roster::{Objection, against_removal};
 use chainring_model::{chain, ring};
 use stateright::actor::Id;
@@ -29,8 +28,8 @@ pub fn check<'a>(change: &'a Change<'_>, node: &NodeConfig) -> Result<Group<'a>,
     let (answering, start) = (status::answering(cluster), Instant::now());
     loop {
         let group = Group::look(cluster, node.chain)?;
-        if let Some(objection) = objections(&group, node, &answering)?.first() {
-            return Err(explain_objection(*objection, cluster, node));
+        if let Some(objection) = objection(&group, node.replica(), &answering)? {
+            return Err(explain_objection(objection, cluster, node));
         }
         // A view that a coordinator has accepted may be in use already, on the silent nodes.
         if !group.coordinators.iter().any(|coordinator| coordinator.deciding) {
@@ -43,22 +42,18 @@ pub fn check<'a>(change: &'a Change<'_>, node: &NodeConfig) -> Result<Group<'a>,
     }
 }
 
-fn objections(
+fn objection(
     group: &Group<'_>,
-    node: &NodeConfig,
+    replica: Id,
     answering: &BTreeSet<Id>,
-) -> Result<Vec<Objection>, String> {
-    let (cluster, coordinators) = (group.cluster, group.coordinator_ids());
-    Ok(match cluster.protocol {
+) -> Result<Option<Objection>, String> {
+    match group.cluster.protocol {
         Protocol::Chain => {
-            let view = chain_view(cluster, node.chain)?.decided_by(coordinators);
-            against_removal(&view, node.replica(), answering)
+            let view = chain_view(group.cluster, group.chain)?.decided_by(group.coordinator_ids());
+            Ok(against_removal(&view, replica, answering).first().copied())
         }
-        Protocol::Ring => {
-            let view = ring_view(cluster)?.decided_by(coordinators);
-            against_removal(&view, node.replica(), answering)
-        }
-    })
+        Protocol::Ring => objection_of_ring(group, replica, answering),
+    }
 }
 
 /// Rebuilds the members of a chain's newest view from the nodes' status.
@@ -69,30 +64,46 @@ fn chain_view(cluster: &ClusterFile, chain: u32) -> Result<chain::View, String> 
     Ok(chain::View::new(chain.epoch, members.collect()))
 }
 
-/// Fetches the newest view of the ring from a node that has it.
-fn ring_view(cluster: &ClusterFile) -> Result<ring::View, String> {
-    let answers = status::ask_each::<RingNodeStatus>(cluster)?;
-    let report = RingReport::of(cluster, &answers);
-    let has_newest = |status: &&RingNodeStatus| {
-        let decided = status.coordinator.as_ref().map(|it| it.view.epoch);
-        status.replica.view.epoch == report.epoch || decided == Some(report.epoch)
-    };
-    let mut versions = BTreeSet::new();
-    let current = answers.iter().flatten().filter(has_newest);
-    for status in current.filter(|it| versions.insert(&it.version)) {
-        let node = cluster.node(status.node).map_err(|error| error.to_string())?;
-        let unread =
-            |why| format!("cannot get the ring from node {}, so try again: {why}", node.id);
-        match chains::ask::<String>(cluster, node, &command("RINGVIEW")) {
-            Ok(json) => return serde_json::from_str(&json).map_err(|it| unread(it.to_string())),
-            Err(Refusal::Old) => {}
-            Err(refusal) => return Err(unread(refusal.why())),
+/// Lets a node with the newest view judge, since a node's status lacks the ring's tokens.
+fn objection_of_ring(
+    group: &Group<'_>,
+    replica: Id,
+    answering: &BTreeSet<Id>,
+) -> Result<Option<Objection>, String> {
+    let cluster = group.cluster;
+    let actors = Vec::from_iter([replica].iter().chain(answering).map(|id| usize::from(*id)));
+    let question = command("OBJECTION").arg(group.epoch).arg(actors).take();
+    let mut has_old_node = false;
+    let mut has_silent_node = false;
+    let mut failure = String::new();
+    for node in cluster.nodes.iter().filter(|node| group.live.contains(&node.id)) {
+        match chains::ask::<Option<String>>(cluster, node, &question) {
+            Ok(word) => return word.as_deref().map(parse_objection).transpose(),
+            Err(Refusal::Old) => has_old_node = true,
+            Err(refusal) => {
+                has_silent_node |= matches!(refusal, Refusal::Silent(_));
+                failure = refusal.why();
+            }
         }
     }
-    Ok(rebuilt_view(cluster, &report))
+    if has_silent_node || !has_old_node {
+        return Err(format!("no node could check the removal, so try again: {failure}"));
+    }
+    let report = RingReport::of(cluster, &status::ask_each(cluster)?);
+    let view = rebuilt_view(cluster, &report).decided_by(group.coordinator_ids());
+    Ok(against_removal(&view, replica, answering).first().copied())
 }
 
-/// Rebuilds the old ring of the newest view, which releases before 0.1.11 do not hand out. A
+fn parse_objection(word: &str) -> Result<Objection, String> {
+    match word {
+        "running" => Ok(Objection::Running),
+        "no-majority" => Ok(Objection::NoMajority),
+        "needed" => Ok(Objection::Needed),
+        _ => Err(format!("a node objects with {word:?}: run this with that node's program")),
+    }
+}
+
+/// Rebuilds the old ring of the newest view, for nodes of releases before 0.1.11. A
 /// member's tokens follow from its id. With zones they also depend on earlier views, so this ring
 /// is only similar, and the nodes decide.
 fn rebuilt_view(cluster: &ClusterFile, report: &RingReport) -> ring::View {

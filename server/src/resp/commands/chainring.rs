@@ -10,6 +10,8 @@ use crate::resp::secrets::Secrets;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::{NO_NODE, NOT_AN_INTEGER};
 use chainring_commands::Reply;
+use chainring_model::roster::{Objection, against_removal};
+use stateright::actor::Id;
 
 const ROW: Command = Command { flags: LOCAL, group: "server", ..Command::NEW };
 
@@ -20,7 +22,7 @@ pub(super) const CHAINRING: Command = Command {
     summary: "Commands specific to Chainring.",
     subcommands: &[
         STATUS,
-        RINGVIEW,
+        OBJECTION,
         BACKUP,
         JOIN,
         LEAVE,
@@ -58,12 +60,18 @@ const STATUS: Command = Command {
     ..ROW
 };
 
-const RINGVIEW: Command = Command {
-    name: "RINGVIEW",
-    arity: 2,
-    summary: "Returns this node's newest view of the ring with all tokens, or nil on a chain. \
-        `chainring replace` and `forget` use it.",
-    run: ring_view,
+const OBJECTION: Command = Command {
+    name: "OBJECTION",
+    arity: -4,
+    summary: "Says why this replica's node must stay in the ring while only these actors answer: \
+              `running`, `no-majority` or `needed`, or nil if it may be removed. It is refused if \
+              this node's view is older than the epoch. `chainring replace` and `forget` use it.",
+    arguments: &[
+        Argument::new("epoch", Kind::Integer),
+        Argument::new("replica", Kind::Integer),
+        Argument::new("actor", Kind::Integer).optional().many(),
+    ],
+    run: objection,
     ..ROW
 };
 
@@ -148,11 +156,20 @@ fn status(call: &mut Call<'_>) -> CommandResult {
     Ok(Action::Reply(Reply::text(&status)))
 }
 
-fn ring_view(call: &mut Call<'_>) -> CommandResult {
+fn objection(call: &mut Call<'_>) -> CommandResult {
+    let epoch = epoch(call)?;
+    let ids = Vec::from_iter(actors(call)?.into_iter().map(|actor| Id::from(actor as usize)));
     let view = call.shared.mode.executor().ok_or(NO_NODE)?.node().ring_view();
-    // Serializing numbers and lists cannot fail.
-    let json = view.map(|view| serde_json::to_string(&view).unwrap_or_default());
-    Ok(Action::Reply(json.map_or(Reply::Nil, Reply::text)))
+    let Some(view) = view.filter(|view| view.epoch >= epoch) else {
+        return done(Err(format!("this node knows no ring of epoch {epoch} or later")));
+    };
+    let answering = ids[1..].iter().copied().collect();
+    Ok(Action::Reply(match against_removal(&view, ids[0], &answering).first() {
+        None => Reply::Nil,
+        Some(Objection::Running) => Reply::text("running"),
+        Some(Objection::NoMajority) => Reply::text("no-majority"),
+        Some(Objection::Needed) => Reply::text("needed"),
+    }))
 }
 
 fn reform(call: &mut Call<'_>) -> CommandResult {
@@ -212,7 +229,8 @@ mod tests {
     }
 
     #[test]
-    fn only_a_ring_has_a_view_with_tokens() {
-        assert_eq!(reply_to("CHAINRING RINGVIEW"), "Nil");
+    fn only_a_node_of_a_ring_judges_a_removal_from_it() {
+        let no_ring = "ERR this node knows no ring of epoch 1 or later";
+        assert_eq!(reply_to("CHAINRING OBJECTION 1 2"), no_ring);
     }
 }
