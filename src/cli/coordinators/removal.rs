@@ -80,10 +80,11 @@ fn objection_of_ring(
         match chains::ask::<Option<String>>(cluster, node, &question) {
             Ok(word) => return word.as_deref().map(parse_objection).transpose(),
             Err(Refusal::Old) => has_old_node = true,
-            Err(refusal) => {
-                has_silent_node |= matches!(refusal, Refusal::Silent(_));
-                failure = refusal.why();
+            Err(Refusal::Silent(why)) => {
+                has_silent_node = true;
+                failure = why;
             }
+            Err(Refusal::Error(_, why)) => failure = format!("node {} said: {why}", node.id),
         }
     }
     if has_silent_node || !has_old_node {
