@@ -1,6 +1,7 @@
 //! Runs operators' commands, and does what the manual asks before and after each.
 
 use super::faults;
+use super::files;
 use super::hosts::{Host, PATIENCE, control};
 use super::plan::{self, Interruption, named_host};
 use super::record::{Command, Judge, Span, Target};
@@ -184,7 +185,7 @@ fn execute(
     match old_file.filter(|_| follows_removed_chain(site, command)) {
         Some(old) => {
             site.note(&format!("the file on {host} is restored, as the command advises"));
-            if let Err(why) = chainring::config::write(&path, &old) {
+            if let Err(why) = files::write(host, CLUSTER_FILE, &old) {
                 site.note(&format!("that has failed: {why}"));
             }
         }

@@ -151,6 +151,7 @@ pub fn cut_power(
     loss: &str,
     wait: impl FnOnce(),
 ) -> Result<(), String> {
+    let disk = host.lock_disk();
     keep_down(site, "power-off", host, || {
         let mut done = Ok(());
         site.with(host, |machine| {
@@ -159,6 +160,7 @@ pub fn cut_power(
                 done = control(&format!("power-off {host} {loss}"))
             });
         });
+        drop(disk);
         wait();
         done?;
         site.with(host, |machine| {
@@ -216,6 +218,7 @@ fn go_back(site: &Site<'_>, host: Host, wait: impl FnOnce()) -> Result<(), Strin
     let while_down = |change: &dyn Fn() -> io::Result<()>| {
         keep_down(site, "older-copy", host, || {
             site.with(host, |machine| site.end_process(host, machine));
+            let _disk = host.lock_disk();
             change()
         })
     };
@@ -230,7 +233,7 @@ fn go_back(site: &Site<'_>, host: Host, wait: impl FnOnce()) -> Result<(), Strin
     let can_go_back = directory(site, host).as_ref() == Some(&dir) && risk_disk(site, host);
     if let Err(why) = copied.and_then(|()| if can_go_back { while_down(&put_back) } else { Ok(()) })
     {
-        site.note(&format!("the older copy on {host} is not put back: {why}"));
+        site.note(&format!("skipped, since the older copy on {host} cannot be put back: {why}"));
     }
     Ok(())
 }

@@ -43,7 +43,9 @@ pub fn edit(host: Host, Setting { key, value }: &Setting) -> Result<(), String> 
     write(host, CLUSTER_FILE, &file.to_string())
 }
 
-fn write(host: Host, name: &str, text: &str) -> Result<(), String> {
+/// Replaces a file on a host.
+pub fn write(host: Host, name: &str, text: &str) -> Result<(), String> {
+    let _disk = host.lock_disk();
     config::write(&host.path(name), text)
         .map_err(|why| format!("cannot write {name} on {host}: {why}"))
 }

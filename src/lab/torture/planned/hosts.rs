@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::str::FromStr;
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -41,6 +42,14 @@ impl Host {
     /// Returns the path of a file on its disk.
     pub fn path(self, name: impl AsRef<Path>) -> PathBuf {
         Path::new("/dev/shm").join(self.to_string()).join(name)
+    }
+
+    /// Keeps a power cut and the operator's work on this host's disk apart. The operator runs on
+    /// `main`, so it would go on after the cut, and not notice that half of its work is lost.
+    pub fn lock_disk(self) -> MutexGuard<'static, ()> {
+        const HOSTS: usize = Host::MAIN.0 as usize + 1;
+        static DISKS: [Mutex<()>; HOSTS] = [const { Mutex::new(()) }; HOSTS];
+        DISKS[usize::from(self.0)].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts a process on this host, at the top of its disk.
