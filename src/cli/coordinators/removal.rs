@@ -3,7 +3,7 @@
 //! The node that takes the change applies the same rule. This check comes before anything is
 //! changed, sees the answers of all nodes, and also protects nodes of earlier releases.
 
-use super::group::{AGAIN, Group, is_running};
+use super::group::{AGAIN, Group, is_running, needs_coordinators};
 use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::members::Change;
 use crate::cli::status::{self, Report, RingReport};
@@ -27,8 +27,8 @@ pub fn check<'a>(change: &'a Change<'_>, node: &NodeConfig) -> Result<Group<'a>,
     }
     let (answering, start) = (status::answering(cluster), Instant::now());
     loop {
-        let group = Group::look(cluster, node.chain)?;
-        if let Some(objection) = objection(&group, node.replica(), &answering)? {
+        let (group, objection) = look(cluster, node, &answering)?;
+        if let Some(objection) = objection {
             return Err(explain_objection(objection, cluster, node));
         }
         // A view that a coordinator has accepted may be in use already, on the silent nodes.
@@ -42,17 +42,25 @@ pub fn check<'a>(change: &'a Change<'_>, node: &NodeConfig) -> Result<Group<'a>,
     }
 }
 
-fn objection(
-    group: &Group<'_>,
-    replica: Id,
+/// Returns a node's chain or ring, and the first objection to the node's removal.
+fn look<'a>(
+    cluster: &'a ClusterFile,
+    node: &NodeConfig,
     answering: &BTreeSet<Id>,
-) -> Result<Option<Objection>, String> {
-    match group.cluster.protocol {
+) -> Result<(Group<'a>, Option<Objection>), String> {
+    match cluster.protocol {
         Protocol::Chain => {
-            let view = chain_view(group.cluster, group.chain)?.decided_by(group.coordinator_ids());
-            Ok(against_removal(&view, replica, answering).first().copied())
+            let group = Group::look(cluster, node.chain)?;
+            let view = chain_view(cluster, node.chain)?.decided_by(group.coordinator_ids());
+            Ok((group, against_removal(&view, node.replica(), answering).first().copied()))
         }
-        Protocol::Ring => objection_of_ring(group, replica, answering),
+        Protocol::Ring => {
+            needs_coordinators(cluster, node.chain)?;
+            let report = RingReport::of(cluster, &status::ask_each(cluster)?);
+            let group = Group::of_ring(cluster, &report)?;
+            let objection = objection_of_ring(&group, &report, node.replica(), answering)?;
+            Ok((group, objection))
+        }
     }
 }
 
@@ -67,32 +75,56 @@ fn chain_view(cluster: &ClusterFile, chain: u32) -> Result<chain::View, String> 
 /// Lets a node with the newest view judge, since a node's status lacks the ring's tokens.
 fn objection_of_ring(
     group: &Group<'_>,
+    report: &RingReport,
     replica: Id,
     answering: &BTreeSet<Id>,
 ) -> Result<Option<Objection>, String> {
     let cluster = group.cluster;
     let actors = Vec::from_iter([replica].iter().chain(answering).map(|id| usize::from(*id)));
     let question = command("OBJECTION").arg(group.epoch).arg(actors).take();
-    let mut has_old_node = false;
-    let mut has_silent_node = false;
-    let mut failure = String::new();
-    for node in cluster.nodes.iter().filter(|node| group.live.contains(&node.id)) {
-        match chains::ask::<Option<String>>(cluster, node, &question) {
-            Ok(word) => return word.as_deref().map(parse_objection).transpose(),
-            Err(Refusal::Old) => has_old_node = true,
-            Err(Refusal::Silent(why)) => {
-                has_silent_node = true;
-                failure = why;
+    let live = report.nodes.iter().filter(|it| it.unreachable.is_none());
+    let nodes = live.filter_map(|it| Some((cluster.node(it.node?).ok()?, it.version.as_deref())));
+    let ask = |node: &NodeConfig| {
+        chains::ask::<Option<String>>(cluster, node, &question).map_err(|refusal| match refusal {
+            Refusal::Error(code, why) => {
+                Refusal::Error(code, format!("node {} said: {why}", node.id))
             }
-            Err(Refusal::Error(_, why)) => failure = format!("node {} said: {why}", node.id),
+            other => other,
+        })
+    };
+    match first_answer(nodes, ask) {
+        Ok(word) => word.as_deref().map(parse_objection).transpose(),
+        Err(Refusal::Old) => {
+            let view = rebuilt_view(cluster, report).decided_by(group.coordinator_ids());
+            Ok(against_removal(&view, replica, answering).first().copied())
+        }
+        Err(it) => Err(format!("no node could check the removal, so try again: {}", it.why())),
+    }
+}
+
+/// Asks nodes in turn until one answers, and skips the versions that lack the subcommand.
+///
+/// Silence counts before [`Refusal::Old`], because that node may answer the next time. An error
+/// counts last: if only old nodes have the newest view, all upgraded nodes refuse.
+fn first_answer<'a, Node, T>(
+    nodes: impl IntoIterator<Item = (Node, Option<&'a str>)>,
+    mut ask: impl FnMut(Node) -> Result<T, Refusal>,
+) -> Result<T, Refusal> {
+    let mut old_versions = BTreeSet::new();
+    let mut silence = None;
+    let mut error = Refusal::Silent("none answers".to_string());
+    for (node, version) in nodes {
+        if version.is_some() && old_versions.contains(&version) {
+            continue;
+        }
+        match ask(node) {
+            Ok(answer) => return Ok(answer),
+            Err(Refusal::Old) => _ = old_versions.insert(version),
+            Err(refusal @ Refusal::Silent(_)) => silence = Some(refusal),
+            Err(refusal) => error = refusal,
         }
     }
-    if has_silent_node || !has_old_node {
-        return Err(format!("no node could check the removal, so try again: {failure}"));
-    }
-    let report = RingReport::of(cluster, &status::ask_each(cluster)?);
-    let view = rebuilt_view(cluster, &report).decided_by(group.coordinator_ids());
-    Ok(against_removal(&view, replica, answering).first().copied())
+    Err(silence.unwrap_or(if old_versions.is_empty() { error } else { Refusal::Old }))
 }
 
 fn parse_objection(word: &str) -> Result<Objection, String> {
@@ -118,4 +150,39 @@ fn rebuilt_view(cluster: &ClusterFile, report: &RingReport) -> ring::View {
     let old = old.spread(&zones).filter(|it| it.members() == old.members()).unwrap_or(old);
     let lost = ids(|node| node.is_given_up()).collect();
     ring::View { lost, ..ring::View::stable(report.epoch, old) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the nodes that were asked, and the result. A node's name says how it replies.
+    fn ask_in_turn(nodes: &[&'static str]) -> (Vec<&'static str>, Result<&'static str, String>) {
+        let version = |node: &str| Some(if node == "old" { "0.1.10" } else { "0.1.11" });
+        let mut asked = Vec::new();
+        let result = first_answer(nodes.iter().map(|node| (*node, version(node))), |node| {
+            asked.push(node);
+            match node {
+                "old" => Err(Refusal::Old),
+                "silent" => Err(Refusal::Silent(node.into())),
+                "behind" => Err(Refusal::Error("ERR".into(), node.into())),
+                _ => Ok(node),
+            }
+        });
+        (asked, result.map_err(Refusal::why))
+    }
+
+    #[test]
+    fn nodes_are_asked_until_one_answers_and_only_one_of_an_old_version() {
+        let (asked, result) = ask_in_turn(&["old", "silent", "old", "behind", "first", "second"]);
+        assert_eq!(asked, ["old", "silent", "behind", "first"]);
+        assert_eq!(result, Ok("first"));
+    }
+
+    #[test]
+    fn the_ring_is_rebuilt_only_if_a_node_is_old_and_none_is_silent() {
+        assert_eq!(ask_in_turn(&["old", "behind"]).1, Err(Refusal::Old.why()));
+        assert_eq!(ask_in_turn(&["silent", "old", "behind"]).1, Err("silent".into()));
+        assert_eq!(ask_in_turn(&["behind"]).1, Err("behind".into()));
+    }
 }
