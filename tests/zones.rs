@@ -68,7 +68,10 @@ fn a_ring_that_serves_gets_zones() {
     eventually("no key has two replicas in one zone", || {
         (0..3).all(|zone| objection(&cluster, [zone, zone + 3]).is_none())
     });
-    assert_eq!(objection(&cluster, [0, 1]).as_deref(), Some("needed"));
+    for node in 0..6 {
+        let is_needed = |other| objection(&cluster, [node, other]).as_deref() == Some("needed");
+        assert!((0..6).filter(|other| *other != node).any(is_needed), "node {node} has no keys");
+    }
     lose_each_zone(&mut cluster);
 }
 
