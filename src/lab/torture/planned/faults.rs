@@ -7,7 +7,7 @@ use super::plan::{Control, Fault, Maintenance};
 use super::record::{
     self, Command, LONG_DELAY, LOW_RATE, MTU_BELOW_QUIC, Span, TELL_TO_LEAVE, Target,
 };
-use super::site::Site;
+use super::site::{Site, TICK};
 use crate::cli::common::file::CLUSTER_FILE;
 use std::fs::{self, File};
 use std::io;
@@ -151,7 +151,11 @@ pub fn cut_power(
     loss: &str,
     wait: impl FnOnce(),
 ) -> Result<(), String> {
+    let due = site.now();
     let disk = host.lock_disk();
+    if site.now() > due + TICK {
+        site.note(&format!("the power of {host} fails now, after the operator's writes"));
+    }
     keep_down(site, "power-off", host, || {
         let mut done = Ok(());
         site.with(host, |machine| {

@@ -46,6 +46,7 @@ impl Host {
 
     /// Keeps a power cut and the operator's work on this host's disk apart. The operator runs on
     /// `main`, so it would go on after the cut, and not notice that half of its work is lost.
+    /// Take this lock before those of the site.
     pub fn lock_disk(self) -> MutexGuard<'static, ()> {
         const HOSTS: usize = Host::MAIN.0 as usize + 1;
         static DISKS: [Mutex<()>; HOSTS] = [const { Mutex::new(()) }; HOSTS];
