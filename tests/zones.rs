@@ -70,7 +70,8 @@ fn a_ring_that_serves_gets_zones() {
     });
     for node in 0..6 {
         let is_needed = |other| objection(&cluster, [node, other]).as_deref() == Some("needed");
-        assert!((0..6).filter(|other| *other != node).any(is_needed), "node {node} has no keys");
+        let has_keys = (0..6).filter(|other| *other != node).any(is_needed);
+        assert!(has_keys, "node {} has no keys", node + 1);
     }
     lose_each_zone(&mut cluster);
 }

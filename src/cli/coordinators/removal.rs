@@ -86,7 +86,7 @@ fn objection_of_ring(
     let nodes = live.filter_map(|it| Some((cluster.node(it.node?).ok()?, it.version.as_deref())));
     let ask = |node: &NodeConfig| {
         chains::ask::<Option<String>>(cluster, node, &question).map_err(|refusal| match refusal {
-            Refusal::Error(code, why) => {
+            Refusal::Error(code, why) if code != "NOAUTH" => {
                 Refusal::Error(code, format!("node {} said: {why}", node.id))
             }
             other => other,
@@ -104,8 +104,9 @@ fn objection_of_ring(
 
 /// Asks nodes in turn until one answers, and skips the versions that lack the subcommand.
 ///
-/// Silence counts before [`Refusal::Old`], because that node may answer the next time. An error
-/// counts last: if only old nodes have the newest view, all upgraded nodes refuse.
+/// If none answers, it returns a node's silence, since that node may answer the next time. Failing
+/// that it returns [`Refusal::Old`], and only then an error, because all upgraded nodes refuse if
+/// only old ones have the newest view.
 fn first_answer<'a, Node, T>(
     nodes: impl IntoIterator<Item = (Node, Option<&'a str>)>,
     mut ask: impl FnMut(Node) -> Result<T, Refusal>,
@@ -114,7 +115,7 @@ fn first_answer<'a, Node, T>(
     let mut silence = None;
     let mut error = Refusal::Silent("none answers".to_string());
     for (node, version) in nodes {
-        if version.is_some() && old_versions.contains(&version) {
+        if old_versions.contains(&version) {
             continue;
         }
         match ask(node) {
