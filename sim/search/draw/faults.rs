@@ -78,7 +78,9 @@ pub static ALL: [Kind; 22] = [
     }),
     of_one("clock-drift", &["clock-drift"], |it| {
         let host = it.unlucky;
-        let fault = format!("clock-drift {host} {}{}", sign(it), percent(it, 0.01, 10.0));
+        // Leases bear more drift than expiry, which assumes 10 ms during the longest fault.
+        let most = if it.header.contains("clients 2 locks") { 0.1 } else { 10.0 };
+        let fault = format!("clock-drift {host} {}{}", sign(it), percent(it, 0.01, most));
         lasting(it, fault);
     }),
 ];
