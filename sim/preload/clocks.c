@@ -67,6 +67,7 @@ void boot_clock(Host *host, u64 wall_time) {
     host->clock.since = world->run.now;
     host->clock.reading = draw_around(&host->random, UPTIME);
     host->clock.wall_offset = wall_time - host->clock.reading;
+    host->clock.raw_offset = host->clock.reading - world->run.now;
 }
 
 void set_wall_clock(Host *host, u64 time) {
@@ -94,7 +95,9 @@ long read_clock(clockid_t clock, struct timespec *time) {
     }
     charge(READING_COST);
     if (has_signal()) run_signal_handlers();
-    u64 reading = host_time(self->process->host, is_wall_clock(clock));
+    const Host *host = self->process->host;
+    u64 reading = host_time(host, is_wall_clock(clock));
+    if (clock == CLOCK_MONOTONIC_RAW) reading = world->run.now + host->clock.raw_offset;
     if (clock == CLOCK_THREAD_CPUTIME_ID) reading = self->cpu_time;
     if (clock == CLOCK_PROCESS_CPUTIME_ID) reading = self->process->cpu_time;
     *time = to_timespec(reading);

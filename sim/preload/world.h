@@ -41,6 +41,7 @@ typedef struct {
     u64 reading;
     i64 drift;       // in billionths
     u64 wall_offset; // the wall clock minus the monotonic one
+    u64 raw_offset;  // the raw clock, which does not drift, minus the simulated time
 } Clock;
 
 // A time on one of a host's two clocks.
