@@ -61,3 +61,16 @@ impl Time {
 pub(super) fn monotonic() -> Micros {
     BootClock.now().as_micros() as Micros
 }
+
+/// Returns how far [`monotonic`] is ahead of the hardware's clock, which no time daemon adjusts.
+#[cfg(target_os = "linux")]
+pub(super) fn slew() -> Micros {
+    use rustix::time::{ClockId, clock_gettime};
+    let raw = std::time::Duration::try_from(clock_gettime(ClockId::MonotonicRaw));
+    monotonic() - raw.unwrap_or_default().as_micros() as Micros
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn slew() -> Micros {
+    0
+}

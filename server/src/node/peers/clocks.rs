@@ -5,10 +5,13 @@
 //!
 //! A node asks the others of its chain, or at most seven of a ring, once a second. A node of
 //! release 0.1.9 passes no time on, and counts the clocks of all chains.
+//!
+//! The model allows the monotonic clock 10 ms of drift between two rounds. A time daemon that
+//! corrects a large error *slews* it by up to 100 ms a second, so the node then asks more often.
 
 use crate::config::{NodeConfig, Protocol};
 use crate::node::context::{Context, Operate};
-use crate::node::time::monotonic;
+use crate::node::time::{monotonic, slew};
 use crate::node::topics::{CLOCKS, Listener};
 use chainring_commands::internal::cold;
 use chainring_model::clocks::{Micros, Msg, State};
@@ -31,6 +34,11 @@ const PANEL: usize = 7;
 /// Capacity of the queue of clock messages from other nodes.
 const QUEUE: usize = 1024;
 
+/// How often the node checks its clock's slew, and how much of that begins a round. At the highest
+/// rate, the slew then stays within 10 ms until answers that take 30 ms have arrived.
+const SLEW_INTERVAL: Duration = Duration::from_millis(50);
+const MAX_SLEW: Micros = 2_000;
+
 /// The queue of clock messages from other nodes, each with its sender's number.
 pub(crate) struct Heard(mpsc::Receiver<(u32, Msg)>);
 
@@ -45,9 +53,29 @@ pub(crate) fn clock_listener() -> (Listener, Heard) {
     (Box::new(listener), Heard(heard))
 }
 
+/// The actor's timer, which fires early if the clock is slewed.
+struct NextRound {
+    due: Instant,
+    /// The clock's slew when the timer was set.
+    slew: Micros,
+}
+
+impl NextRound {
+    fn after(pause: Duration) -> Self {
+        NextRound { due: Instant::now() + pause, slew: slew() }
+    }
+
+    async fn wait(&self) {
+        while Instant::now() < self.due && (slew() - self.slew).abs() < MAX_SLEW {
+            sleep_until(self.due.min(Instant::now() + SLEW_INTERVAL)).await;
+        }
+    }
+}
+
 /// Runs the actor that agrees on the time with other nodes, until the node stops.
 pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut heard): Heard) {
-    let (own, clocks, mut next_round) = (node.node.id, &node.clocks, Instant::now());
+    let (own, clocks) = (node.node.id, &node.clocks);
+    let mut next_round = NextRound::after(Duration::ZERO);
     let (mut actor, mut out) = (node.timekeeper(), Out::new());
     let mut state = Cow::<State>::Owned(actor.on_start(id(own), &None, &mut out));
     loop {
@@ -58,13 +86,13 @@ pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut he
         for command in std::mem::take(&mut out) {
             match command {
                 Command::Send(peer, msg) => node.send_to_timekeeper(number(peer), msg),
-                Command::SetTimer((), pause) => next_round = Instant::now() + pause.start,
+                Command::SetTimer((), pause) => next_round = NextRound::after(pause.start),
                 _ => {}
             }
         }
         tokio::select! {
             biased;
-            () = sleep_until(next_round) => {
+            () = next_round.wait() => {
                 clocks.update_report(own, actor.own(), &state);
                 P::on_round_trips(&node);
                 actor = node.timekeeper();
