@@ -43,6 +43,8 @@ struct Draw {
     unlucky: char,
     /// The chance that a command is interrupted.
     interruptions: f64,
+    /// What further clients do, if there are any.
+    workload: Option<&'static str>,
     header: BTreeSet<String>,
     now: f64,
     steps: Vec<(f64, String)>,
@@ -129,6 +131,7 @@ impl Draw {
             used: hosts.len(),
             unlucky: hosts[rng.usize(..hosts.len())],
             interruptions: if rng.bool() { 0.0 } else { 0.5 },
+            workload: None,
             header: BTreeSet::new(),
             now: rng.f64(),
             steps: Vec::new(),
@@ -143,7 +146,9 @@ impl Draw {
         let sync_time = format!("sync-time {}", self.duration(0.0002, 0.02));
         let workloads = ["registers", "transactions", "queue", "locks", "caches", "messages"];
         let workload = if self.is_ring { workloads[0] } else { self.pick(&workloads) };
-        let mut lines = vec![delay, sync_time, format!("clients 2 {workload}")];
+        self.workload = self.chance(0.3).then_some(workload);
+        self.header.extend(self.workload.map(|it| format!("clients 2 {it}")));
+        let mut lines = vec![delay, sync_time];
         if !self.is_ring {
             lines.extend(["set retain-bytes = 4096", "functions"].map(String::from));
         }

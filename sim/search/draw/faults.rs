@@ -78,8 +78,8 @@ pub static ALL: [Kind; 22] = [
     }),
     of_one("clock-drift", &["clock-drift"], |it| {
         let host = it.unlucky;
-        // Leases bear more drift than expiry, which assumes 10 ms during the longest fault.
-        let most = if it.header.contains("clients 2 locks") { 0.1 } else { 10.0 };
+        // Expiry assumes at most 10 ms of drift while another fault keeps answers from the node.
+        let most = if it.workload == Some("locks") { 0.1 } else { 10.0 };
         let fault = format!("clock-drift {host} {}{}", sign(it), percent(it, 0.01, most));
         lasting(it, fault);
     }),
