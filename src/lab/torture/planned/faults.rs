@@ -193,7 +193,10 @@ pub fn erase(site: &Site<'_>, host: Host) -> Result<(), String> {
         machine.is_gone = true;
     });
     let Some(dir) = directory(site, host).filter(|dir| dir.exists()) else { return Ok(()) };
-    fs::remove_dir_all(dir).map_err(|why| format!("its data cannot be deleted ({why})"))
+    let _disk = host.lock_disk();
+    let sync_parent = |()| dir.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all());
+    let erased = fs::remove_dir_all(&dir).and_then(sync_parent);
+    erased.map_err(|why| format!("its data cannot be deleted ({why})"))
 }
 
 fn directory(site: &Site<'_>, host: Host) -> Option<PathBuf> {
