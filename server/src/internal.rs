@@ -5,6 +5,7 @@ pub use crate::config::user::user_table;
 pub use crate::members::remote::{Unconfirmed, relay_members, tell_members};
 
 use crate::local::processes::Processes;
+use chainring_model::roster::Objection;
 use std::process::ExitStatus;
 
 /// Kills a node with SIGKILL. Returns its exit status if it had ended by itself.
@@ -30,3 +31,12 @@ pub fn replica_of_chain(cluster: &crate::config::Cluster, chain: u32) -> u32 {
 
 /// A node's refusal of an operation, if the command has to take the steps itself.
 pub const WITHOUT_VOTERS: &str = crate::resp::WITHOUT_VOTERS;
+
+/// Returns the reply of `CHAINRING OBJECTION` for an objection.
+pub fn objection_word(objection: Objection) -> &'static str {
+    match objection {
+        Objection::Running => "running",
+        Objection::NoMajority => "no-majority",
+        Objection::Needed => "needed",
+    }
+}

@@ -209,7 +209,8 @@ fn tell(cluster: &ClusterFile, node: &NodeConfig, name: &str) -> Result<(), Stri
             {
                 std::thread::sleep(AGAIN);
             }
-            Err(refusal) => return Err(format!("node {}: {}", node.id, refusal.why())),
+            Err(Refusal::Error(_, why)) => return Err(format!("node {}: {why}", node.id)),
+            Err(Refusal::Login(why)) => return Err(why),
         }
     }
 }

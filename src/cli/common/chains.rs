@@ -28,6 +28,8 @@ pub const OLD_PLACEMENT: &str = "Another chain does not answer: start it if you 
 pub enum Refusal {
     /// It does not answer, or is another node than the file says.
     Silent(String),
+    /// It does not accept the password.
+    Login(String),
     /// Its release lacks the subcommand.
     Old,
     /// The code and the text of its error reply.
@@ -38,7 +40,7 @@ impl Refusal {
     /// Returns the reason for the user.
     pub fn why(self) -> String {
         match self {
-            Refusal::Silent(why) | Refusal::Error(_, why) => why,
+            Refusal::Silent(why) | Refusal::Login(why) | Refusal::Error(_, why) => why,
             Refusal::Old => "it runs an earlier release: upgrade all nodes".to_string(),
         }
     }
@@ -55,7 +57,10 @@ pub fn ask<T: FromRedisValue>(
     node: &NodeConfig,
     command: &Cmd,
 ) -> Result<T, Refusal> {
-    let silent = |failure: Failure| Refusal::Silent(format!("node {}: {}", node.id, failure.why));
+    let failed = |Failure { cause, why }| match cause {
+        Cause::Password => Refusal::Login(format!("node {}: {why}", node.id)),
+        _ => Refusal::Silent(format!("node {}: {why}", node.id)),
+    };
     let refusal = |error: RedisError| match (error.code(), error.detail()) {
         (Some("ERR"), Some(why)) if why.starts_with("unknown subcommand") => Refusal::Old,
         (Some(code @ ("ERR" | "BUSY" | "TRYAGAIN" | "UNKNOWN")), Some(why)) => {
@@ -65,17 +70,12 @@ pub fn ask<T: FromRedisValue>(
             let needs = "This needs the `admin` permission, and for keys no key patterns";
             Refusal::Error(code.into(), format!("{why}. {needs}"))
         }
-        _ => match Failure::of(cluster, node, &error) {
-            failure if failure.cause == Cause::Password => {
-                Refusal::Error("NOAUTH".into(), format!("node {}: {}", node.id, failure.why))
-            }
-            failure => silent(failure),
-        },
+        _ => failed(Failure::of(cluster, node, &error)),
     };
     let connected = way::connect(cluster, node, PATIENCE).map_err(Refusal::Silent)?;
     let mut connection = connected.map_err(refusal)?;
     let said: String = self::command("STATUS").query(&mut connection).map_err(refusal)?;
-    way::said_by(cluster, node, &said).map_err(silent)?;
+    way::said_by(cluster, node, &said).map_err(failed)?;
     command.query(&mut connection).map_err(refusal)
 }
 

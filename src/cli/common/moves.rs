@@ -165,9 +165,8 @@ pub fn wait<T>(
                     }
                 }
             }
-            Err(Refusal::Error(code, why)) if code == "NOPERM" || code == "NOAUTH" => {
-                return Err(why);
-            }
+            Err(Refusal::Login(why)) => return Err(why),
+            Err(Refusal::Error(code, why)) if code == "NOPERM" => return Err(why),
             Err(refusal) => Some(refusal.why()),
         };
         match why {

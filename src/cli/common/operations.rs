@@ -105,7 +105,9 @@ impl<'a> Submission<'a> {
                 Err(Refusal::Error(_, why)) if why == WITHOUT_VOTERS => {
                     return Err(Untaken::NoMetadata);
                 }
-                Err(Refusal::Error(_, why)) => return Err(Untaken::Refused(why)),
+                Err(Refusal::Login(why) | Refusal::Error(_, why)) => {
+                    return Err(Untaken::Refused(why));
+                }
                 Err(Refusal::Silent(_)) if matches!(untaken, Untaken::NotYet(_)) => {}
                 Err(Refusal::Silent(why)) => untaken = Untaken::Silent(why),
             }

@@ -3,9 +3,10 @@
 use crate::cli::common::failure::Cause;
 use crate::cli::common::way;
 use crate::cli::me;
-use crate::cli::status::{self, Chain, Coordinator, Report, RingReport};
+use crate::cli::status::{self, Answer, Chain, Coordinator, Report, RingReport};
 use chainring::config::{NodeConfig, Protocol};
 use chainring::internal::ClusterFile;
+use chainring::status::NodeStatus;
 use chainring_model::internal::metadata::{self, least_of_ring};
 use chainring_model::roster::may_recover;
 use serde_json::Value;
@@ -41,21 +42,26 @@ impl<'a> Group<'a> {
         }
         needs_coordinators(cluster, chain)?;
         match cluster.protocol {
-            Protocol::Chain => {
-                // Another chain's node may know a view that none of the survivors has.
-                let mut answers = status::ask_each(cluster)?;
-                for (answer, node) in answers.iter_mut().zip(&cluster.nodes) {
-                    if node.chain != chain {
-                        *answer = Err("it is in another chain".to_string());
-                    }
-                }
-                let report = Report::of(cluster, &answers);
-                Self::of_chain(cluster, &report.chains[chain as usize - 1])
-            }
+            Protocol::Chain => Self::of_own_nodes(cluster, chain, status::ask_each(cluster)?),
             Protocol::Ring => {
                 Self::of_ring(cluster, &RingReport::of(cluster, &status::ask_each(cluster)?))
             }
         }
+    }
+
+    /// Reads the answers of a chain's own nodes. Another chain's node may know a view that none of
+    /// the survivors has.
+    pub fn of_own_nodes(
+        cluster: &'a ClusterFile,
+        chain: u32,
+        mut answers: Vec<Answer<NodeStatus>>,
+    ) -> Result<Self, String> {
+        for (answer, node) in answers.iter_mut().zip(&cluster.nodes) {
+            if node.chain != chain {
+                *answer = Err("it is in another chain".to_string());
+            }
+        }
+        Self::of_chain(cluster, &Report::of(cluster, &answers).chains[chain as usize - 1])
     }
 
     /// Reads the report of a chain.

@@ -8,7 +8,7 @@ use crate::cli::common::chains::{self, Refusal, command};
 use crate::cli::common::members::Change;
 use crate::cli::status::{self, Report, RingReport};
 use chainring::config::{NodeConfig, Protocol};
-use chainring::internal::ClusterFile;
+use chainring::internal::{ClusterFile, objection_word};
 use chainring::members::explain_objection;
 use chainring_model::roster::{Objection, against_removal};
 use chainring_model::{chain, ring};
@@ -48,14 +48,16 @@ fn look<'a>(
     node: &NodeConfig,
     answering: &BTreeSet<Id>,
 ) -> Result<(Group<'a>, Option<Objection>), String> {
+    needs_coordinators(cluster, node.chain)?;
     match cluster.protocol {
         Protocol::Chain => {
-            let group = Group::look(cluster, node.chain)?;
-            let view = chain_view(cluster, node.chain)?.decided_by(group.coordinator_ids());
+            let answers = status::ask_each(cluster)?;
+            let view = chain_view(&Report::of(cluster, &answers), node.chain);
+            let group = Group::of_own_nodes(cluster, node.chain, answers)?;
+            let view = view.decided_by(group.coordinator_ids());
             Ok((group, against_removal(&view, node.replica(), answering).first().copied()))
         }
         Protocol::Ring => {
-            needs_coordinators(cluster, node.chain)?;
             let report = RingReport::of(cluster, &status::ask_each(cluster)?);
             let group = Group::of_ring(cluster, &report)?;
             let objection = objection_of_ring(&group, &report, node.replica(), answering)?;
@@ -65,11 +67,10 @@ fn look<'a>(
 }
 
 /// Rebuilds the members of a chain's newest view from the nodes' status.
-fn chain_view(cluster: &ClusterFile, chain: u32) -> Result<chain::View, String> {
-    let report = Report::of(cluster, &status::ask_each(cluster)?);
+fn chain_view(report: &Report, chain: u32) -> chain::View {
     let chain = &report.chains[chain as usize - 1];
     let members = chain.members().map(|member| Id::from(member.actor as usize));
-    Ok(chain::View::new(chain.epoch, members.collect()))
+    chain::View::new(chain.epoch, members.collect())
 }
 
 /// Lets a node with the newest view judge, since a node's status lacks the ring's tokens.
@@ -86,7 +87,7 @@ fn objection_of_ring(
     let nodes = live.filter_map(|it| Some((cluster.node(it.node?).ok()?, it.version.as_deref())));
     let ask = |node: &NodeConfig| {
         chains::ask::<Option<String>>(cluster, node, &question).map_err(|refusal| match refusal {
-            Refusal::Error(code, why) if code != "NOAUTH" => {
+            Refusal::Error(code, why) => {
                 Refusal::Error(code, format!("node {} said: {why}", node.id))
             }
             other => other,
@@ -129,12 +130,9 @@ fn first_answer<'a, Node, T>(
 }
 
 fn parse_objection(word: &str) -> Result<Objection, String> {
-    match word {
-        "running" => Ok(Objection::Running),
-        "no-majority" => Ok(Objection::NoMajority),
-        "needed" => Ok(Objection::Needed),
-        _ => Err(format!("a node objects with {word:?}: run this with that node's program")),
-    }
+    let all = [Objection::Running, Objection::NoMajority, Objection::Needed];
+    let found = all.into_iter().find(|objection| objection_word(*objection) == word);
+    found.ok_or_else(|| format!("a node objects with {word:?}: run this with that node's program"))
 }
 
 /// Rebuilds the old ring of the newest view, for nodes of releases before 0.1.11. A

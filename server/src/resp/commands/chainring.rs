@@ -4,13 +4,14 @@ use super::backup::BACKUP;
 use super::chains::{ACCEPTLOSS, ALLCHAINS, CANCELMOVE, CHAINS, CLOSECHAIN, GIVEUPVOTERS, MOVE};
 use super::operations::{BEGINCHANGE, BEGINTASK, OUTCOME};
 use super::restore::{BEGINRESTORE, ENDRESTORE, LASTRESTORE, USERESTORE};
+use crate::internal::objection_word;
 use crate::resp::MembershipRequest;
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::secrets::Secrets;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::{NO_NODE, NOT_AN_INTEGER};
 use chainring_commands::Reply;
-use chainring_model::roster::{Objection, against_removal};
+use chainring_model::roster::against_removal;
 use stateright::actor::Id;
 
 const ROW: Command = Command { flags: LOCAL, group: "server", ..Command::NEW };
@@ -164,12 +165,8 @@ fn objection(call: &mut Call<'_>) -> CommandResult {
         return done(Err(format!("this node knows no ring of epoch {epoch} or later")));
     };
     let answering = ids[1..].iter().copied().collect();
-    Ok(Action::Reply(match against_removal(&view, ids[0], &answering).first() {
-        None => Reply::Nil,
-        Some(Objection::Running) => Reply::text("running"),
-        Some(Objection::NoMajority) => Reply::text("no-majority"),
-        Some(Objection::Needed) => Reply::text("needed"),
-    }))
+    let first = against_removal(&view, ids[0], &answering).first().copied();
+    Ok(Action::Reply(first.map(objection_word).map_or(Reply::Nil, Reply::text)))
 }
 
 fn reform(call: &mut Call<'_>) -> CommandResult {
