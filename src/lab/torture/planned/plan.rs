@@ -161,11 +161,10 @@ impl Control {
         name == "mtu" && mtu.parse().is_ok_and(|mtu: i64| mtu < QUIC_PACKET + HEADERS)
     }
 
-    /// Returns whether it limits a link to less than 200 kbit/s. With a plan's clients, a member
-    /// sends its successor from about 110 kbit/s up to that much.
+    /// Returns whether it limits a link to less than 100 kbit/s.
     pub fn is_low_rate(&self) -> bool {
         let [name, rate] = &self.begin;
-        name == "rate" && rate.parse().is_ok_and(|bytes: u64| (1..25_000).contains(&bytes))
+        name == "rate" && rate.parse().is_ok_and(|bytes: u64| (1..12_500).contains(&bytes))
     }
 
     /// Returns the delay that it gives a link.
