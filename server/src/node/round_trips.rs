@@ -1,8 +1,8 @@
 //! The round trips to other nodes, from which timers and windows take their sizes.
 //!
 //! QUIC measures a link all the time. The older transport does so only while it probes, so a node
-//! also times the clock questions that it sends each second. They also bound QUIC's estimate,
-//! which stays high for a while after a peer has paused.
+//! also times the clock questions that it sends at least once a second. They also bound QUIC's
+//! estimate, which stays high for a while after a peer has paused.
 
 use crate::mutex::lock;
 use chainring_model::shaping::{Link, Network};
@@ -29,7 +29,7 @@ const PERSISTENCE: Duration = Duration::from_secs(3);
 /// After this time, the samples of a silent node only bound the transport's estimate.
 const MEMORY: Duration = Duration::from_secs(10);
 
-/// A node that has not answered for this long has missed two questions.
+/// A node that has not answered for this long has missed at least two questions.
 const SILENCE: Duration = Duration::from_millis(2500);
 
 /// Answers that arrive within this time count as one, since they may have waited for one pause.

@@ -6,8 +6,8 @@
 //! A node asks the others of its chain, or at most seven of a ring, once a second. A node of
 //! release 0.1.9 passes no time on, and counts the clocks of all chains.
 //!
-//! The model allows the monotonic clock 10 ms of drift between two rounds. A time daemon that
-//! corrects a large error *slews* it by up to 100 ms a second, so the node then asks more often.
+//! The model allows the monotonic clock 10 ms of drift between two rounds. To correct a large
+//! error, chrony *slews* that clock by up to 83 ms a second, so the node then asks more often.
 
 use crate::config::{NodeConfig, Protocol};
 use crate::node::context::{Context, Operate};
@@ -34,7 +34,7 @@ const PANEL: usize = 7;
 /// Capacity of the queue of clock messages from other nodes.
 const QUEUE: usize = 1024;
 
-/// How often the node checks its clock's slew, and how much of that begins a round. At the highest
+/// How often the node checks its clock's slew, and how much of that begins a round. At chrony's
 /// rate, the slew then stays within 10 ms until answers that take 30 ms have arrived.
 const SLEW_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_SLEW: Micros = 2_000;
