@@ -3,7 +3,7 @@
 use crate::harness::{self, Cluster, Process, Protocol, answer, chainring, eventually, output};
 use chainring::config::{self, Addresses, Tuning};
 use chainring::local::ports::somewhere;
-use chainring::members::Remote;
+use chainring::members::{Members, Remote};
 use chainring_runtime::transport::Requester;
 use redis::Commands;
 use std::fs;
@@ -197,6 +197,36 @@ fn of_two_moves_of_one_node_at_once_the_second_is_refused() {
         remote.tell(&members)
     });
     assert!(matches!(&told, [Ok(()), Err(why)] if why.contains("just been moved")), "{told:?}");
+}
+
+/// A command chooses its node's number, and may be held up before it tells the cluster.
+#[test]
+fn a_late_join_is_refused_if_its_number_was_given_out_and_forgotten_meanwhile() {
+    let mut cluster = Cluster::start(1);
+    let late = machine(&cluster);
+    let copy = late.path().join("cluster.toml");
+    fs::copy(cluster.file(), &copy).unwrap();
+    cluster.stop();
+    assert!(run(late.path(), "join").status.success());
+    cluster.restart_all();
+
+    let file = read(&cluster.file());
+    let other = machine(&cluster);
+    assert!(run(other.path(), &format!("join --from {}", file.nodes[0].udp)).status.success());
+    assert!(run(other.path(), "forget 2").status.success());
+
+    let requester = Requester::new(file.keys(cluster.dir.path()).unwrap());
+    let node = Remote::ask(&requester, &file.nodes[0].udp.into(), harness::PATIENCE).unwrap();
+    let members = Members::of_file(&fs::read_to_string(copy).unwrap()).unwrap();
+    for told in [node.tell(&members), node.relay(&members)] {
+        assert!(matches!(&told, Err(why) if why.contains("removed another node 2")), "{told:?}");
+    }
+
+    let _late = start(&cluster, late.path(), 2);
+    let log = cluster.dir.path().join("log-elsewhere-2");
+    eventually("the node says why it stays out", || {
+        fs::read_to_string(&log).unwrap().contains("has removed another node with that number")
+    });
 }
 
 #[test]

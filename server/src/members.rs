@@ -166,6 +166,14 @@ impl Members {
         self.nodes.iter().find(differs).map(|node| node.id)
     }
 
+    /// Finds a new node in `other` with a number that a removed node has had, or a lower one. A
+    /// cluster file that knows of the removal would never take that node.
+    pub(crate) fn reused_number(&self, other: &Members) -> Option<u32> {
+        let is_new = |node: &&NodeTable| !self.has(node) && !self.has_forgotten(node);
+        let mut numbers = other.nodes.iter().filter(is_new).map(|node| node.id);
+        numbers.find(|id| *id <= self.highest_ids.node)
+    }
+
     /// Finds a node that the two lists have moved equally often, to different addresses. A merge
     /// would keep each list's own.
     pub(crate) fn rival_move(&self, other: &Members) -> Option<u32> {

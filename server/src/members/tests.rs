@@ -99,6 +99,15 @@ fn two_nodes_of_one_number_and_other_clusters_stay_apart() {
 }
 
 #[test]
+fn the_number_of_a_forgotten_node_is_not_given_to_another() {
+    let two = file(&[(2, 10, "b")]);
+    let known = forgotten(&two, 2);
+    assert_eq!(known.reused_number(&of(&file(&[(2, 20, "c")]))), Some(2));
+    assert_eq!(known.reused_number(&of(&file(&[(3, 20, "c")]))), None);
+    assert_eq!(known.reused_number(&of(&two)), None, "a file that has missed the removal");
+}
+
+#[test]
 fn records_of_added_chains_are_read_in_any_order() {
     let read = |records: &[(u32, u32)]| {
         let mut text = of(&file(&[])).to_text();

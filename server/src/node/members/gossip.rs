@@ -105,6 +105,12 @@ pub(super) async fn ask(members: Arc<Membership>, transport: Arc<OnceLock<Transp
 
 /// Returns a warning if two lists give one number to different nodes, which no merge resolves.
 fn describe_conflict(own: &Members, other: &Members) -> Option<String> {
+    if let Some(id) = other.reused_number(own) {
+        return Some(format!(
+            "it lists a node {id}, but a peer has removed another node with that number, so this \
+             one cannot join. Stop it, and add a new node with a running member's cluster file"
+        ));
+    }
     let id = own.conflict(other)?;
     let entry = |list: &Members| {
         let replica = list.config(id)?.replica;
@@ -197,6 +203,11 @@ async fn reply(members: &Membership, taken: Result<(), String>) -> Answer {
 fn check(members: &Membership, received: &Members, is_final: bool) -> Result<(), String> {
     if let Some(id) = members.lock().known.conflict(received) {
         return Err(format!("the cluster has another node {id} already"));
+    }
+    if let Some(id) = members.lock().known.reused_number(received) {
+        return Err(format!(
+            "the cluster has removed another node {id}. Try again, or use a running node's file"
+        ));
     }
     if is_final {
         return Ok(());
