@@ -34,9 +34,5 @@ pub const WITHOUT_VOTERS: &str = crate::resp::WITHOUT_VOTERS;
 
 /// Returns the reply of `CHAINRING OBJECTION` for an objection.
 pub fn objection_word(objection: Objection) -> &'static str {
-    match objection {
-        Objection::Running => "running",
-        Objection::NoMajority => "no-majority",
-        Objection::Needed => "needed",
-    }
+    crate::resp::objection_word(objection)
 }

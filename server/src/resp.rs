@@ -115,6 +115,7 @@ mod words;
 pub(crate) use backend::{Backend, BackupSnapshot, Peer, Registers, Stored, TooOld, Unready};
 #[doc(hidden)]
 pub use backend::{Failure, ReadSnapshot, Run};
+pub(crate) use commands::objection_word;
 pub(crate) use events::Events;
 pub use executor::Executor as Chains;
 pub(crate) use executor::Executor;

@@ -43,6 +43,8 @@ mod wait;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use chainring::objection_word;
+
 use super::command::{Command, Table};
 use chainring_commands::Spec;
 use std::sync::LazyLock;

@@ -4,14 +4,13 @@ use super::backup::BACKUP;
 use super::chains::{ACCEPTLOSS, ALLCHAINS, CANCELMOVE, CHAINS, CLOSECHAIN, GIVEUPVOTERS, MOVE};
 use super::operations::{BEGINCHANGE, BEGINTASK, OUTCOME};
 use super::restore::{BEGINRESTORE, ENDRESTORE, LASTRESTORE, USERESTORE};
-use crate::internal::objection_word;
 use crate::resp::MembershipRequest;
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::secrets::Secrets;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::{NO_NODE, NOT_AN_INTEGER};
 use chainring_commands::Reply;
-use chainring_model::roster::against_removal;
+use chainring_model::roster::{Objection, against_removal};
 use stateright::actor::Id;
 
 const ROW: Command = Command { flags: LOCAL, group: "server", ..Command::NEW };
@@ -167,6 +166,15 @@ fn objection(call: &mut Call<'_>) -> CommandResult {
     let answering = ids[1..].iter().copied().collect();
     let first = against_removal(&view, ids[0], &answering).first().copied();
     Ok(Action::Reply(first.map(objection_word).map_or(Reply::Nil, Reply::text)))
+}
+
+/// Returns the reply of `CHAINRING OBJECTION` for an objection.
+pub(crate) fn objection_word(objection: Objection) -> &'static str {
+    match objection {
+        Objection::Running => "running",
+        Objection::NoMajority => "no-majority",
+        Objection::Needed => "needed",
+    }
 }
 
 fn reform(call: &mut Call<'_>) -> CommandResult {
