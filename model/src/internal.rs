@@ -5,7 +5,7 @@ pub use crate::chain::obsolete::without_partial_failures;
 pub use crate::chain::replica::views::INDEX_BITS;
 pub use crate::chain::stores::with_store;
 pub use crate::chain::wire::{PARTIAL_FAILURES, READS_AHEAD};
-pub use crate::clocks::actor::ClockActor;
+pub use crate::clocks::actor::{ClockActor, NextRound};
 pub use crate::compat::chain::meaning;
 pub use crate::ring::limits::Limits;
 pub use crate::ring::obsolete::is_obsolete_until_restart;

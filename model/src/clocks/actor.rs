@@ -21,6 +21,25 @@ const FAR: u8 = 8;
 /// if it can accept writes without its peers.
 const SILENT_ROUNDS: u8 = 10;
 
+/// How often a node checks its clock's slew, and how much of that begins a round. At chrony's rate,
+/// the slew then stays within 10 ms until answers that take 30 ms have arrived.
+const SLEW_INTERVAL: Micros = 50_000;
+const MAX_SLEW: Micros = 2_000;
+
+/// The actor's timer. It fires every [`SLEW_INTERVAL`] until the next round begins.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub struct NextRound {
+    /// The monotonic time at which the round begins at the latest.
+    pub due: Micros,
+    /// The slew when the last round began.
+    slew: Micros,
+}
+
+impl NextRound {
+    /// A timer that begins a round whenever it fires.
+    pub const NOW: Self = NextRound { due: Micros::MIN, slew: 0 };
+}
+
 /// The clock agreement actor. Its fields are inputs, which the node updates before each step.
 #[derive(Clone, Debug, Default)]
 pub struct ClockActor {
@@ -34,6 +53,8 @@ pub struct ClockActor {
     pub monotonic: Micros,
     /// The reading of the wall clock at the same moment, since 1970.
     pub wall: Micros,
+    /// How far the monotonic clock is ahead of the hardware's clock, which no time daemon adjusts.
+    pub slew: Micros,
     /// The rules that it keeps.
     pub rules: Rules,
 }
@@ -51,6 +72,18 @@ impl ClockActor {
     /// Returns the offset of the node's own wall clock.
     pub fn own(&self) -> Micros {
         self.wall.saturating_sub(self.monotonic)
+    }
+
+    /// Returns whether this timer begins a round if it fires now.
+    pub fn is_due(&self, next: &NextRound) -> bool {
+        let is_slewed = (self.slew - next.slew).abs() >= MAX_SLEW;
+        self.monotonic >= next.due || is_slewed && self.rules.keeps(Rule::SlewBeginsRound)
+    }
+
+    fn await_round(&self, next: NextRound, out: &mut Out<Self>) {
+        let pause = SLEW_INTERVAL.min(next.due - self.monotonic);
+        let pause = Duration::from_micros(pause.unsigned_abs());
+        out.set_timer(next, pause..pause);
     }
 
     fn is_fresh(&self, sent: Micros) -> bool {
@@ -74,8 +107,8 @@ impl ClockActor {
             out.broadcast(&self.peers, &Msg::TimeQuestion { sent: self.monotonic });
         }
         let waits = state.agreed.is_none() && !self.peers.is_empty();
-        let pause = Duration::from_micros(if waits { RETRY } else { ROUND }.unsigned_abs());
-        out.set_timer((), pause..pause);
+        let due = self.monotonic.saturating_add(if waits { RETRY } else { ROUND });
+        self.await_round(NextRound { due, slew: self.slew }, out);
     }
 
     fn on_answer(&self, state: &mut State, peer: Id, sent: Micros, wall: Micros) {
@@ -168,8 +201,7 @@ impl ClockActor {
 impl Actor for ClockActor {
     type Msg = Msg;
     type State = State;
-    /// Fires when the next round of clock queries should start.
-    type Timer = ();
+    type Timer = NextRound;
     type Random = ();
     type Storage = ();
 
@@ -195,8 +227,12 @@ impl Actor for ClockActor {
         }
     }
 
-    fn on_timeout(&self, _: Id, state: &mut Cow<'_, State>, (): &(), out: &mut Out<Self>) {
-        self.begin_round(state.to_mut(), out);
+    fn on_timeout(&self, _: Id, state: &mut Cow<'_, State>, next: &NextRound, out: &mut Out<Self>) {
+        if self.is_due(next) {
+            self.begin_round(state.to_mut(), out);
+        } else {
+            self.await_round(*next, out);
+        }
     }
 }
 

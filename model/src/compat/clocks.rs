@@ -1,10 +1,11 @@
 //! The released actor that agrees on the time.
 
-use crate::clocks::actor::ClockActor;
+use crate::clocks::actor::{ClockActor, NextRound};
 use crate::clocks::{Micros, Msg, Rule, State};
 use crate::rule::Rules;
-use stateright::actor::{Actor, Id, Out};
+use stateright::actor::{Actor, Command, Id, Out};
 use std::borrow::Cow;
+use std::time::Duration;
 
 /// The clock agreement actor. Its fields are inputs, which the node updates before each step.
 #[derive(Clone, Debug, Default)]
@@ -38,10 +39,12 @@ impl Timekeeper {
 
     fn real(&self) -> ClockActor {
         let Timekeeper { peers, quorum, serves_alone, monotonic, wall, without } = self.clone();
-        ClockActor { peers, quorum, serves_alone, monotonic, wall, rules: Rules::lacking(without) }
+        let rules = Rules::lacking(without);
+        ClockActor { peers, quorum, serves_alone, monotonic, wall, slew: 0, rules }
     }
 
-    /// Runs a handler of the real actor, and passes its commands on.
+    /// Runs a handler of the real actor, and passes its commands on. The released actor knows of no
+    /// slew, so its timer fires only when a round is due.
     fn run<T>(
         &self,
         out: &mut Out<Self>,
@@ -49,7 +52,14 @@ impl Timekeeper {
     ) -> T {
         let mut commands = Out::new();
         let result = handler(self.real(), &mut commands);
-        out.append(&mut commands);
+        for command in commands {
+            if let Command::Send(dst, msg) = command {
+                out.send(dst, msg);
+            } else if let Command::SetTimer(next, _) = command {
+                let pause = Duration::from_micros(next.due.abs_diff(self.monotonic));
+                out.set_timer((), pause..pause);
+            }
+        }
         result
     }
 }
@@ -70,15 +80,14 @@ impl Actor for Timekeeper {
         self.run(out, |real, out| real.on_msg(id, state, src, msg, out));
     }
 
-    fn on_timeout(&self, id: Id, state: &mut Cow<'_, State>, timer: &(), out: &mut Out<Self>) {
-        self.run(out, |real, out| real.on_timeout(id, state, timer, out));
+    fn on_timeout(&self, id: Id, state: &mut Cow<'_, State>, (): &(), out: &mut Out<Self>) {
+        self.run(out, |real, out| real.on_timeout(id, state, &NextRound::NOW, out));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use stateright::actor::Command;
 
     #[test]
     fn the_released_actor_asks_its_chain_answers_and_may_be_a_mutant() {
@@ -102,5 +111,14 @@ mod tests {
         actor.without = Some(Rule::OneChain);
         actor.choose_peers(0, &[(near, 0), (far, 1)]);
         assert_eq!(actor.peers, [near, far]);
+    }
+
+    #[test]
+    fn the_released_timer_waits_for_a_whole_round() {
+        let actor = Timekeeper { monotonic: 2, ..Timekeeper::default() };
+        let mut out = Out::new();
+        actor.on_timeout(0.into(), &mut Cow::default(), &(), &mut out);
+        let [Command::SetTimer((), pause)] = &out[..] else { panic!("{out:?}") };
+        assert_eq!(*pause, Duration::from_secs(1)..Duration::from_secs(1));
     }
 }

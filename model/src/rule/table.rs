@@ -638,6 +638,8 @@ rules! {
     AdoptionBound,
     /// A node answers a clock query with its wall clock, and not with an adopted time.
     NoSecondVote,
+    /// A node whose monotonic clock is slewed begins its next round early.
+    SlewBeginsRound,
 
     // A connection's queues and subscriptions.
 

@@ -9,11 +9,12 @@
 mod adoption;
 mod distant;
 mod peers;
+mod slewed;
 
 use super::System;
 use crate::sorted::insertion_sort;
 use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, State};
-use chainring_model::internal::{ClockActor, Rule};
+use chainring_model::internal::{ClockActor, NextRound, Rule};
 use stateright::actor::{Actor, Command, Id, Out};
 use stateright::{Model, Property};
 use std::borrow::Cow;
@@ -154,7 +155,7 @@ impl Clocks {
             actor(own, arrival).on_msg(own.into(), &mut state, peer.into(), answer, out);
             offsets.extend(state.offset());
         }
-        actor(own, ROUND).on_timeout(own.into(), &mut state, &(), out);
+        actor(own, ROUND).on_timeout(own.into(), &mut state, &NextRound::NOW, out);
         node.state = state.into_owned();
         node.state.late.values_mut().for_each(|(_, arrival)| *arrival = 0);
 
@@ -385,5 +386,6 @@ pub(super) fn systems() -> Vec<System> {
         adoption::system(),
         peers::system(),
         distant::system(),
+        slewed::system(),
     ]
 }

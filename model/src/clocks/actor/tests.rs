@@ -25,10 +25,10 @@ impl Node {
 
     /// Starts a round, checks the clock queries sent, and returns the delay to the next round in
     /// ms.
-    fn round(&mut self) -> u128 {
+    fn round(&mut self) -> Micros {
         let mut out = Out::new();
-        self.actor.on_timeout(0.into(), &mut self.state, &(), &mut out);
-        let [questions @ .., Command::SetTimer((), pause)] = &out[..] else { panic!("{out:?}") };
+        self.actor.on_timeout(0.into(), &mut self.state, &NextRound::NOW, &mut out);
+        let [questions @ .., Command::SetTimer(next, _)] = &out[..] else { panic!("{out:?}") };
         let (sent, peers) = (self.actor.monotonic, self.actor.peers.len());
         let count = |msg| {
             questions.iter().filter(|it| matches!(it, Command::Send(_, it) if *it == msg)).count()
@@ -36,7 +36,7 @@ impl Node {
         let lacks_time = self.state.agreed.is_none() && self.state.heard > 0;
         assert_eq!(count(Msg::Question { sent }), peers);
         assert_eq!(count(Msg::TimeQuestion { sent }), if lacks_time { peers } else { 0 });
-        pause.start.as_millis()
+        (next.due - sent) / MS
     }
 
     /// Delivers a peer's clock reading, taken at the end of a round trip that lasted `trip`.
@@ -249,5 +249,33 @@ fn other_chains_vote_only_for_a_chain_of_one() {
         actor.serves_alone = alone;
         actor.choose_peers(chain, &[(a, 1), (b, 2)]);
         assert_eq!(actor.peers, peers);
+    }
+}
+
+#[test]
+fn a_round_begins_when_it_is_due_or_the_clock_is_slewed_either_way() {
+    for (waited, slewed, begins, pause) in [
+        (50 * MS, 0, false, 50),
+        (970 * MS, 0, false, 30),
+        (ROUND, 0, true, 50),
+        (50 * MS, 1999, false, 50),
+        (50 * MS, -1999, false, 50),
+        (50 * MS, 2000, true, 50),
+        (50 * MS, -2000, true, 50),
+    ] {
+        let mut node = Node::start(0, 0);
+        node.actor.slew = 7000;
+        let mut fire = |actor: &ClockActor, timer| {
+            let mut out = Out::new();
+            actor.on_timeout(0.into(), &mut node.state, &timer, &mut out);
+            let [Command::SetTimer(next, pause)] = &out[..] else { panic!("{out:?}") };
+            (*next, pause.start.as_millis())
+        };
+        let (first, _) = fire(&node.actor, NextRound::NOW);
+        node.actor.monotonic += waited;
+        node.actor.slew += slewed;
+        let renewed = NextRound { due: node.actor.monotonic + ROUND, slew: node.actor.slew };
+        let expected = if begins { renewed } else { first };
+        assert_eq!(fire(&node.actor, first), (expected, pause), "{waited}, {slewed}");
     }
 }

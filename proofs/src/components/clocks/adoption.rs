@@ -3,7 +3,7 @@
 
 use crate::components::{System, steps};
 use chainring_model::clocks::{ADOPTION_ERROR, Micros, Msg, PRECISION, ROUND, State};
-use chainring_model::internal::{ClockActor, Rule};
+use chainring_model::internal::{ClockActor, NextRound, Rule};
 use stateright::actor::Id;
 use stateright::{Model, Property};
 
@@ -54,7 +54,8 @@ impl Adoption {
     fn actor(&self, world: &World, node: usize, monotonic: Micros) -> ClockActor {
         let peers = (0..3).filter(|peer| *peer != node).map(Id::from).collect();
         let wall = monotonic + world.clocks[node];
-        ClockActor { peers, quorum: 2, serves_alone: false, monotonic, wall, rules: self.0.into() }
+        let rules = self.0.into();
+        ClockActor { peers, quorum: 2, monotonic, wall, rules, ..ClockActor::default() }
     }
 
     fn ask(&self, world: &mut World, node: usize, peer: usize, (there, back): (Micros, Micros)) {
@@ -105,7 +106,7 @@ impl Model for Adoption {
                 let is_offered =
                     trip == Some((0, 0)) && world.nodes[1 - node].state.offset().is_some();
                 let (actor, own) = (self.actor(&world, node, ROUND), &mut world.nodes[node]);
-                let sent = steps::fire(&actor, &mut own.state, node, &());
+                let sent = steps::fire(&actor, &mut own.state, node, &NextRound::NOW);
                 own.asks_for_time = sent.iter().any(|it| matches!(it.2, Msg::TimeQuestion { .. }));
                 let is_in_vain = is_offered && own.state.offset().is_none();
                 own.rounds_in_vain = if is_in_vain { own.rounds_in_vain + 1 } else { 0 };

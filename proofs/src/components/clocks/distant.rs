@@ -8,7 +8,7 @@ use super::{MS, PROMPT, YEAR};
 use crate::components::{System, steps};
 use crate::sorted::insertion_sort;
 use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, State};
-use chainring_model::internal::{ClockActor, Rule};
+use chainring_model::internal::{ClockActor, NextRound, Rule};
 use stateright::actor::{Actor, Command, Id, Out};
 use stateright::{Model, Property};
 
@@ -75,7 +75,8 @@ impl Distant {
     fn actor(&self, world: &World, monotonic: Micros, error: Micros) -> ClockActor {
         let peers = (1..=world.peers).map(Id::from).collect();
         let wall = monotonic + error;
-        ClockActor { peers, quorum: 2, serves_alone: false, monotonic, wall, rules: self.0.into() }
+        let rules = self.0.into();
+        ClockActor { peers, quorum: 2, monotonic, wall, rules, ..ClockActor::default() }
     }
 
     fn begin_round(&self, world: &mut World, out: Out<ClockActor>) {
@@ -95,9 +96,7 @@ impl Distant {
                     let arrival = world.now + there + back;
                     world.answers.extend(sent.into_iter().map(|it| (arrival, peer, it.2)));
                 }
-                Command::SetTimer((), pause) => {
-                    world.round = (world.now, world.now + pause.end.as_micros() as Micros);
-                }
+                Command::SetTimer(next, _) => world.round = (world.now, next.due),
                 _ => {}
             }
         }
@@ -169,7 +168,8 @@ impl Model for Distant {
             let (_, peer, answer) = world.answers.remove(0);
             steps::deliver(&actor, &mut world.state, (peer, 0, answer));
         } else if world.now == world.round.1 {
-            let out = steps::handle(&actor, &mut world.state, 0, steps::Event::Timer(()));
+            let timer = steps::Event::Timer(NextRound::NOW);
+            let out = steps::handle(&actor, &mut world.state, 0, timer);
             self.begin_round(&mut world, out);
         }
         Some(world)

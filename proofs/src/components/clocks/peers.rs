@@ -7,7 +7,7 @@
 use super::MS;
 use crate::components::{System, steps};
 use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, State};
-use chainring_model::internal::{ClockActor, Rule};
+use chainring_model::internal::{ClockActor, NextRound, Rule};
 use stateright::actor::Id;
 use stateright::{Model, Property};
 
@@ -111,7 +111,7 @@ impl Peers {
         let actor = &self.actor(round, NOW);
         let peer = if round.role == Role::NeedsPeer { MATE } else { STRANGER };
         for (_, _, question) in
-            steps::fire(actor, state, 0, &()).into_iter().filter(|it| it.1 == peer)
+            steps::fire(actor, state, 0, &NextRound::NOW).into_iter().filter(|it| it.1 == peer)
         {
             let answer = match question {
                 Msg::Question { sent } => {

@@ -5,9 +5,6 @@
 //!
 //! A node asks the others of its chain, or at most seven of a ring, once a second. A node of
 //! release 0.1.9 passes no time on, and counts the clocks of all chains.
-//!
-//! The model allows the monotonic clock 10 ms of drift between two rounds. To correct a large
-//! error, chrony *slews* that clock by up to 83 ms a second, so the node then asks more often.
 
 use crate::config::{NodeConfig, Protocol};
 use crate::node::context::{Context, Operate};
@@ -16,7 +13,7 @@ use crate::node::topics::{CLOCKS, Listener};
 use chainring_commands::internal::cold;
 use chainring_model::clocks::{Micros, Msg, State};
 use chainring_model::coordinator::View as _;
-use chainring_model::internal::ClockActor;
+use chainring_model::internal::{ClockActor, NextRound};
 use chainring_model::shaping::Network;
 use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
@@ -34,11 +31,6 @@ const PANEL: usize = 7;
 /// Capacity of the queue of clock messages from other nodes.
 const QUEUE: usize = 1024;
 
-/// How often the node checks its clock's slew, and how much of that begins a round. At chrony's
-/// rate, the slew then stays within 10 ms until answers that take 30 ms have arrived.
-const SLEW_INTERVAL: Duration = Duration::from_millis(50);
-const MAX_SLEW: Micros = 2_000;
-
 /// The queue of clock messages from other nodes, each with its sender's number.
 pub(crate) struct Heard(mpsc::Receiver<(u32, Msg)>);
 
@@ -53,29 +45,10 @@ pub(crate) fn clock_listener() -> (Listener, Heard) {
     (Box::new(listener), Heard(heard))
 }
 
-/// The actor's timer, which fires early if the clock is slewed.
-struct NextRound {
-    due: Instant,
-    /// The clock's slew when the timer was set.
-    slew: Micros,
-}
-
-impl NextRound {
-    fn after(pause: Duration) -> Self {
-        NextRound { due: Instant::now() + pause, slew: slew() }
-    }
-
-    async fn wait(&self) {
-        while Instant::now() < self.due && (slew() - self.slew).abs() < MAX_SLEW {
-            sleep_until(self.due.min(Instant::now() + SLEW_INTERVAL)).await;
-        }
-    }
-}
-
 /// Runs the actor that agrees on the time with other nodes, until the node stops.
 pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut heard): Heard) {
     let (own, clocks) = (node.node.id, &node.clocks);
-    let mut next_round = NextRound::after(Duration::ZERO);
+    let mut timer = (Instant::now(), NextRound::NOW);
     let (mut actor, mut out) = (node.timekeeper(), Out::new());
     let mut state = Cow::<State>::Owned(actor.on_start(id(own), &None, &mut out));
     loop {
@@ -86,20 +59,24 @@ pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut he
         for command in std::mem::take(&mut out) {
             match command {
                 Command::Send(peer, msg) => node.send_to_timekeeper(number(peer), msg),
-                Command::SetTimer((), pause) => next_round = NextRound::after(pause.start),
+                Command::SetTimer(next, pause) => timer = (Instant::now() + pause.start, next),
                 _ => {}
             }
         }
         tokio::select! {
             biased;
-            () = next_round.wait() => {
-                clocks.update_report(own, actor.own(), &state);
-                P::on_round_trips(&node);
-                actor = node.timekeeper();
-                actor.on_timeout(id(own), &mut state, &(), &mut out);
+            () = sleep_until(timer.0) => {
+                read_clocks(&mut actor, &node.dir);
+                // Peers and quorum change only between rounds.
+                if actor.is_due(&timer.1) {
+                    clocks.update_report(own, actor.own(), &state);
+                    P::on_round_trips(&node);
+                    actor = node.timekeeper();
+                }
+                actor.on_timeout(id(own), &mut state, &timer.1, &mut out);
             }
             Some((peer, msg)) = heard.recv() => {
-                (actor.monotonic, actor.wall) = read_clocks(&node.dir);
+                read_clocks(&mut actor, &node.dir);
                 if let Msg::Answer { sent, .. } = msg {
                     node.note_round_trip(peer, actor.monotonic.saturating_sub(sent));
                 }
@@ -151,9 +128,9 @@ impl<P: Operate> Context<P> {
             }
         };
         let others = nodes.iter().filter(|it| it.0 != own.id).map(|it| (id(it.0), it.2));
-        let (quorum, (monotonic, wall)) = (smallest_group / 2 + 1, read_clocks(&self.dir));
-        let mut actor =
-            ClockActor { quorum, serves_alone, monotonic, wall, ..ClockActor::default() };
+        let quorum = smallest_group / 2 + 1;
+        let mut actor = ClockActor { quorum, serves_alone, ..ClockActor::default() };
+        read_clocks(&mut actor, &self.dir);
         actor.choose_peers(own.chain, &Vec::from_iter(others));
         actor
     }
@@ -189,9 +166,9 @@ fn number(node: Id) -> u32 {
     usize::from(node) as u32
 }
 
-/// Reads the monotonic and the wall clock. Uses the fastest of three attempts, since the process
-/// may be paused between the two readings.
-fn read_clocks(dir: &Path) -> (Micros, Micros) {
+/// Gives the actor the readings of its clocks. Uses the fastest of three attempts, since the process
+/// may be paused between the monotonic clock and the wall clock.
+fn read_clocks(actor: &mut ClockActor, dir: &Path) {
     let shift = shift(dir);
     let tries = [(); 3].map(|()| {
         let (before, wall) = (monotonic(), SystemTime::now());
@@ -200,7 +177,9 @@ fn read_clocks(dir: &Path) -> (Micros, Micros) {
     let (_, monotonic, wall) = tries[0].min(tries[1]).min(tries[2]);
     let micros = |time: Duration| Micros::try_from(time.as_micros()).unwrap_or(Micros::MAX);
     let wall = wall.duration_since(UNIX_EPOCH).map_or_else(|it| -micros(it.duration()), micros);
-    (monotonic, wall.saturating_add(shift))
+    actor.monotonic = monotonic;
+    actor.wall = wall.saturating_add(shift);
+    actor.slew = slew();
 }
 
 /// Returns the artificial skew that tests and `chainring torture` add to a node's wall clock. The
