@@ -229,6 +229,29 @@ fn a_late_join_is_refused_if_its_number_was_given_out_and_forgotten_meanwhile() 
     });
 }
 
+/// A removal that has begun meanwhile would record the higher number, and its file would then never
+/// take the late node.
+#[test]
+fn a_late_join_is_refused_if_another_has_skipped_its_number() {
+    let mut cluster = Cluster::start(1);
+    let late = machine(&cluster);
+    let copy = late.path().join("cluster.toml");
+    fs::copy(cluster.file(), &copy).unwrap();
+    cluster.stop();
+    assert!(run(late.path(), "join").status.success());
+    cluster.restart_all();
+
+    let file = read(&cluster.file());
+    let join = format!("join --from {}", file.nodes[0].udp);
+    let other = machine(&cluster);
+    fs::create_dir(other.path().join("node-2")).unwrap();
+    assert!(run(other.path(), &join).status.success());
+    assert_eq!(read(&other.path().join("cluster.toml")).nodes[1].id, 3);
+
+    let why = refusal(late.path(), "join");
+    assert!(why.contains("a node with a higher number has joined before node 2"), "{why}");
+}
+
 #[test]
 fn a_node_gives_out_no_file_with_users_that_it_has_replaced() {
     let cluster = Cluster::start(1);

@@ -23,6 +23,11 @@ pub mod metadata {
     pub use crate::metadata::*;
 }
 
+/// Which numbers a new node may have.
+pub mod numbers {
+    pub use crate::roster::numbers::{is_unused, overtaken, reused};
+}
+
 use crate::chain::{self, Replica};
 use crate::mechanism::{Mechanism, Mechanisms, Without};
 use crate::ring::{Actor, ActorState, Key, Message, Row};

@@ -13,6 +13,8 @@
 //!
 //! Nodes and commands call these functions, and `chainring check roster` model-checks them.
 
+pub(crate) mod numbers;
+
 use crate::{chain, coordinator, ring};
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
@@ -242,6 +244,22 @@ mod tests {
             let mut nodes = vec![Node(1, 10, ('a', 1), store)];
             merge((&mut nodes, &mut BTreeSet::new()), (&[other], &BTreeSet::new()));
             assert_eq!(nodes, [Node(1, 10, expected.0, expected.1)], "{other:?}");
+        }
+    }
+
+    #[test]
+    fn a_new_node_needs_a_number_above_all_others() {
+        let node = |number, replica| Node(number, replica, ('a', 0), None);
+        let list = (&[node(1, 10), node(5, 50)][..], &BTreeSet::from([20]));
+        for (new, reused, overtaken) in [
+            (node(1, 10), None, None),
+            (node(2, 20), None, None),
+            (node(3, 30), Some(3), Some(3)),
+            (node(4, 40), None, Some(4)),
+            (node(6, 60), None, None),
+        ] {
+            assert_eq!(numbers::reused(list, 3, &[new]), reused, "{new:?}");
+            assert_eq!(numbers::overtaken(list, &[new]), overtaken, "{new:?}");
         }
     }
 

@@ -29,6 +29,7 @@ use crate::config::{
 use crate::files;
 use added_chains::AddedChain;
 use chainring_commands::internal::cold;
+use chainring_model::internal::numbers;
 use chainring_model::roster::{self, Entry, Objection};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -166,12 +167,14 @@ impl Members {
         self.nodes.iter().find(differs).map(|node| node.id)
     }
 
-    /// Finds a new node in `other` with a number that a removed node has had, or a lower one. A
-    /// cluster file that knows of the removal would never take that node.
+    /// See [`numbers::reused`].
     pub(crate) fn reused_number(&self, other: &Members) -> Option<u32> {
-        let is_new = |node: &&NodeTable| !self.has(node) && !self.has_forgotten(node);
-        let mut numbers = other.nodes.iter().filter(is_new).map(|node| node.id);
-        numbers.find(|id| *id <= self.highest_ids.node)
+        numbers::reused((&self.nodes, &self.forgotten), self.highest_ids.node, &other.nodes)
+    }
+
+    /// See [`numbers::overtaken`].
+    pub(crate) fn overtaken_number(&self, other: &Members) -> Option<u32> {
+        numbers::overtaken((&self.nodes, &self.forgotten), &other.nodes)
     }
 
     /// Finds a node that the two lists have moved equally often, to different addresses. A merge

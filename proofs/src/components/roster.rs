@@ -5,6 +5,7 @@
 
 mod founding;
 mod lists;
+mod numbers;
 mod removal;
 mod views;
 
@@ -14,7 +15,7 @@ use stateright::actor::Id;
 use std::collections::BTreeSet;
 
 pub(super) fn systems() -> Vec<System> {
-    let mut all = vec![founding::system(), lists::system()];
+    let mut all = vec![founding::system(), lists::system(), numbers::system()];
     all.extend(removal::systems());
     all.extend(views::systems());
     all

@@ -3,6 +3,7 @@
 use super::{FILE, Members, highest, said};
 use crate::address::Address;
 use crate::config::{Addresses, ClusterFile, Document, NodeTable};
+use chainring_model::internal::numbers::is_unused;
 
 impl ClusterFile {
     /// Returns the file's nodes.
@@ -20,8 +21,9 @@ impl ClusterFile {
         let mut all = own.clone();
         all.merge(members);
         let is_added = |node: &NodeTable| node.chain > own.first_chains();
-        let is_new =
-            |node: &NodeTable| (node.joins || is_added(node)) && node.id > own.highest_ids.node;
+        let is_new = |node: &NodeTable| {
+            (node.joins || is_added(node)) && is_unused(node.id, own.highest_ids.node)
+        };
         all.nodes.retain(|node| own.has(node) || is_new(node));
         if (&all.nodes, all.highest_ids) == (&own.nodes, own.highest_ids) {
             return Ok(self.clone());

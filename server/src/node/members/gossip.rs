@@ -107,8 +107,9 @@ pub(super) async fn ask(members: Arc<Membership>, transport: Arc<OnceLock<Transp
 fn describe_conflict(own: &Members, other: &Members) -> Option<String> {
     if let Some(id) = other.reused_number(own) {
         return Some(format!(
-            "it lists a node {id}, but a peer has removed another node with that number, so this \
-             one cannot join. Stop it, and add a new node with a running member's cluster file"
+            "it lists a node {id}, but a peer has removed another node with that number, so the \
+             listed one cannot join. Stop node {id}, and add a new node with a running member's \
+             cluster file"
         ));
     }
     let id = own.conflict(other)?;
@@ -199,7 +200,7 @@ async fn reply(members: &Membership, taken: Result<(), String>) -> Answer {
     taken.map_or_else(|why| Answer::refused(&why), |()| Answer::Taken)
 }
 
-/// Checks a list. With `is_final`, another node has accepted its moves and removals.
+/// Checks a list. With `is_final`, another node has accepted its changes.
 fn check(members: &Membership, received: &Members, is_final: bool) -> Result<(), String> {
     if let Some(id) = members.lock().known.conflict(received) {
         return Err(format!("the cluster has another node {id} already"));
@@ -211,6 +212,12 @@ fn check(members: &Membership, received: &Members, is_final: bool) -> Result<(),
     }
     if is_final {
         return Ok(());
+    }
+    if let Some(id) = members.lock().known.overtaken_number(received) {
+        return Err(format!(
+            "a node with a higher number has joined before node {id}. Try again, or use a running \
+             node's file"
+        ));
     }
     if let Some(id) = members.lock().known.rival_move(received) {
         return Err(format!("node {id} has just been moved by another command: try again"));
