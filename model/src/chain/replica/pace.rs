@@ -10,8 +10,9 @@
 //! tail then commits what has waited, starts over, and halves those messages.
 //!
 //! After the handover, writes wait for all that the learner lacks. How long that takes depends on
-//! the link, and not only on the bytes. So the tail also measures how old those entries can be. If
-//! the learner keeps within [`MAX_LAG`] of the tail, it gets the rest in about that time.
+//! the link, and not only on the bytes. So the tail hands over only if those entries fit into one
+//! message, and are either few and short or younger than [`MAX_LAG`]. A learner that keeps so close
+//! to the tail gets the rest in about that time.
 
 use super::{PART_BYTES, Replica, State};
 use crate::chain::wire::PARTIAL_FAILURES;

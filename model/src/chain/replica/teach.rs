@@ -205,7 +205,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             && (!self.waits_for_head(state) || !self.keeps(Rule::DoubtEndsFirst))
             && lacks <= self.part_rows as u64
             && (!self.paces(state) || self.keeps_up(state, upto) || self.lacks_little(state, upto))
-            && (lacks == 0 || self.is_backlog_small(state, upto + 1));
+            && self.is_backlog_small(state, upto);
         if awaits_handover && !hands_over && self.paces(state) {
             self.pace(id, state.to_mut(), upto, out);
         }
@@ -278,22 +278,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Returns whether the learner's backlog, the changes from index `from` on, is small enough for
-    /// a handover. New writes stall until the backlog is transferred.
-    fn is_backlog_small(&self, state: &State<S>, from: u64) -> bool {
-        let (first, to) = (Key::Log(from), Key::Log(state.committed));
-        let log = state.page(Bound::Included(&first), Bound::Included(&to), self.part_rows);
+    /// Returns whether the learner's backlog, the entries after `upto`, is small enough for a
+    /// handover. New writes stall until the backlog is transferred.
+    fn is_backlog_small(&self, state: &State<S>, upto: u64) -> bool {
+        let log = state.backlog(upto, self.part_rows);
         let max_bytes =
             if self.paces(state) { self.changes_bytes_of(state) } else { MAX_HANDOVER_BYTES };
-        let mut bytes = 0;
         let is_more = log.iter().map(|(_, row)| row.bytes()).sum::<usize>() > PART_BYTES
-            && log.last().is_some_and(|(last, _)| *last != to);
-        !is_more
-            && log.iter().flat_map(|(_, row)| row.keys()).all(|key| {
-                let row = state.store.get(&Key::Data(key.clone()));
-                bytes += row.map_or(0, |row| row.bytes());
-                bytes <= max_bytes
-            })
+            && log.last().is_some_and(|(last, _)| *last != Key::Log(state.committed));
+        let keys = log.iter().flat_map(|(_, row)| row.keys());
+        !is_more && fit(keys.map(|key| state.bytes_of(&Key::Data(key.clone()))), max_bytes)
     }
 
     /// Returns whether the entries after `upto` are few and short, with their keys and replies.
@@ -301,18 +295,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if state.committed.saturating_sub(upto) > FEW_ENTRIES as u64 {
             return false;
         }
-        let (own, last) = (Key::Log(upto.min(state.committed)), Key::Log(state.committed));
-        let log = state.page(Bound::Excluded(&own), Bound::Included(&last), FEW_ENTRIES);
-        let mut bytes = 0;
-        log.iter().all(|(_, entry)| {
-            let lane = entry.touched().map(|(id, _)| self.lane(&id));
-            let data = entry.keys().map(|key| Key::Data(key.clone()));
-            data.chain(lane).all(|key| {
-                bytes += state.store.get(&key).map_or(0, |row| row.bytes());
-                bytes += if let Key::Data(key) = &key { 2 * key.len() } else { 0 };
-                bytes <= FEW_BYTES
-            })
-        })
+        let log = state.backlog(upto, FEW_ENTRIES);
+        let keys = log.iter().flat_map(|(_, entry)| entry.keys());
+        let data = keys.map(|key| state.bytes_of(&Key::Data(key.clone())) + 2 * key.len());
+        let ids = log.iter().filter_map(|(_, entry)| entry.touched());
+        fit(data.chain(ids.map(|(id, _)| state.bytes_of(&self.lane(&id)))), FEW_BYTES)
     }
 
     /// Sends the rows written by the retained entries since index `from`, up to one message's
@@ -418,6 +405,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 }
 
+/// Returns whether the sum of some sizes is at most `max`. It reads no further once that fails.
+fn fit(mut sizes: impl Iterator<Item = usize>, max: usize) -> bool {
+    sizes.try_fold(max, usize::checked_sub).is_some()
+}
+
 /// Returns the bytes that a row adds to a `Changes` message.
 fn size(key: &Key, row: &Row) -> usize {
     let (Key::Data(key) | Key::Tombstone(key)) = key else { return row.bytes() };
@@ -448,6 +440,16 @@ impl<S: Store<Key, Row>> State<S> {
     pub(super) fn operation_at(&self, index: u64) -> Option<OpId> {
         let is_retained = (self.retained..=self.committed).contains(&index);
         is_retained.then(|| Some(self.store.get(&Key::Log(index))?.touched()?.0)).flatten()
+    }
+
+    /// Returns a page of the committed entries after `upto`.
+    fn backlog(&self, upto: u64, limit: usize) -> Vec<(Key, Row)> {
+        let own = Key::Log(upto.min(self.committed));
+        self.page(Bound::Excluded(&own), Bound::Included(&Key::Log(self.committed)), limit)
+    }
+
+    fn bytes_of(&self, key: &Key) -> usize {
+        self.store.get(key).map_or(0, |row| row.bytes())
     }
 
     /// Returns up to `limit` rows of a range, stopping once they exceed [`PART_BYTES`].
