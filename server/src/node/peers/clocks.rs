@@ -66,12 +66,13 @@ pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut he
         tokio::select! {
             biased;
             () = sleep_until(timer.0) => {
-                read_clocks(&mut actor, &node.dir);
-                // Peers and quorum change only between rounds.
+                actor.monotonic = monotonic();
+                actor.slew = slew();
+                // Only a round needs the other inputs, which cost more.
                 if actor.is_due(&timer.1) {
+                    actor = node.timekeeper();
                     clocks.update_report(own, actor.own(), &state);
                     P::on_round_trips(&node);
-                    actor = node.timekeeper();
                 }
                 actor.on_timeout(id(own), &mut state, &timer.1, &mut out);
             }
