@@ -20,8 +20,10 @@ use std::collections::{BTreeMap, VecDeque};
 
 type Disk = MapStore<Key, Row>;
 
-pub(super) fn systems() -> [System; 4] {
-    [relay::system(), links::system(), disk::system(), learner::system()]
+pub(super) fn systems() -> Vec<System> {
+    let mut all = vec![relay::system(), links::system(), disk::system()];
+    all.extend(learner::systems());
+    all
 }
 
 fn builder(copies: usize) -> ChainActors<Without> {

@@ -9,10 +9,10 @@
 //! No write waits long, even if the learner stalls or gets its changes in slow, large messages. The
 //! tail then commits what has waited, starts over, and halves those messages.
 //!
-//! After the handover, writes wait for all that the learner lacks. How long that takes depends on
-//! the link, and not only on the bytes. So the tail hands over only if those entries fit into one
-//! message, and are either few and short or younger than [`MAX_LAG`]. A learner that keeps so close
-//! to the tail gets the rest in about that time.
+//! After the handover, writes wait for the committed entries that the learner lacks, and for those
+//! that have waited. How long that takes depends on the link, and not only on the bytes. So the tail
+//! hands over only if the former have at most a message's worth of values, and are either few and
+//! short or younger than [`MAX_LAG`].
 
 use super::{PART_BYTES, Replica, State};
 use crate::chain::wire::PARTIAL_FAILURES;
