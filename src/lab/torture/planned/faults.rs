@@ -194,9 +194,13 @@ pub fn erase(site: &Site<'_>, host: Host) -> Result<(), String> {
     });
     let Some(dir) = directory(site, host).filter(|dir| dir.exists()) else { return Ok(()) };
     let _disk = host.lock_disk();
-    let sync_parent = |()| dir.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all());
-    let erased = fs::remove_dir_all(&dir).and_then(sync_parent);
+    let erased = fs::remove_dir_all(&dir).and_then(|()| sync_name(&dir));
     erased.map_err(|why| format!("its data cannot be deleted ({why})"))
+}
+
+/// Makes the creation or removal of a directory survive a power cut.
+fn sync_name(dir: &Path) -> io::Result<()> {
+    dir.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
 }
 
 fn directory(site: &Site<'_>, host: Host) -> Option<PathBuf> {
@@ -229,13 +233,12 @@ fn go_back(site: &Site<'_>, host: Host, wait: impl FnOnce()) -> Result<(), Strin
             change()
         })
     };
-    let sync_names = || File::open(host.path(""))?.sync_all();
-    let copied = while_down(&|| copy_tree(&dir, &copy).and_then(|()| sync_names()));
+    let copied = while_down(&|| copy_tree(&dir, &copy).and_then(|()| sync_name(&copy)));
     wait();
     let put_back = || {
         fs::remove_dir_all(&dir)?;
         fs::rename(&copy, &dir)?;
-        sync_names()
+        sync_name(&dir)
     };
     let can_go_back = directory(site, host).as_ref() == Some(&dir) && risk_disk(site, host);
     if let Err(why) = copied.and_then(|()| if can_go_back { while_down(&put_back) } else { Ok(()) })
