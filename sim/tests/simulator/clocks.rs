@@ -52,3 +52,22 @@ fn drift_changes_both_clocks_and_the_sleeps_that_have_begun() {
         assert_within(time(|| sleeper.wait().unwrap()), 25_000..25_010);
     });
 }
+
+#[test]
+#[ignore = "needs the simulator: run `.ci/sim`"]
+#[allow(unsafe_code)]
+fn the_raw_clock_neither_drifts_nor_jumps() {
+    let raw_millis = || {
+        let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+        // SAFETY: `now` is valid for the call to write to.
+        assert_eq!(unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC_RAW, &raw mut now) }, 0);
+        now.tv_sec * 1000 + now.tv_nsec / 1_000_000
+    };
+    simulate(|| {
+        control("clock-drift main +25%");
+        let before = raw_millis();
+        control("clock-jump main 1h");
+        sleep(100_000);
+        assert_within(raw_millis() - before, 80_000..80_010);
+    });
+}
