@@ -219,14 +219,16 @@ fn a_late_join_is_refused_if_its_number_was_given_out_and_forgotten_meanwhile() 
     let node = Remote::ask(&requester, &file.nodes[0].udp.into(), harness::PATIENCE).unwrap();
     let members = Members::of_file(&fs::read_to_string(copy).unwrap()).unwrap();
     for told in [node.tell(&members), node.relay(&members)] {
-        assert!(matches!(&told, Err(why) if why.contains("removed another node 2")), "{told:?}");
+        assert!(matches!(&told, Err(why) if why.contains("node 2 can no longer join")), "{told:?}");
     }
 
     let _late = start(&cluster, late.path(), 2);
     let log = cluster.dir.path().join("log-elsewhere-2");
     eventually("the node says why it stays out", || {
-        fs::read_to_string(&log).unwrap().contains("has removed another node with that number")
+        fs::read_to_string(&log).unwrap().contains("a node 2 that can no longer join")
     });
+    let why = refusal(late.path(), "join");
+    assert!(why.contains("node 2 can no longer join"), "{why}");
 }
 
 /// A removal that has begun meanwhile would record the higher number, and its file would then never
@@ -249,7 +251,37 @@ fn a_late_join_is_refused_if_another_has_skipped_its_number() {
     assert_eq!(read(&other.path().join("cluster.toml")).nodes[1].id, 3);
 
     let why = refusal(late.path(), "join");
-    assert!(why.contains("a node with a higher number has joined before node 2"), "{why}");
+    assert!(why.contains("node 2 can no longer join"), "{why}");
+    assert!(run(late.path(), "forget 2").status.success());
+    assert!(run(late.path(), "join").status.success());
+}
+
+#[test]
+fn a_node_does_not_spread_a_late_node_of_its_file() {
+    let mut cluster = Cluster::start(3);
+    let late = machine(&cluster);
+    let copy = late.path().join("cluster.toml");
+    fs::copy(cluster.file(), &copy).unwrap();
+    cluster.stop();
+    assert!(run(late.path(), "join").status.success());
+    assert!(run(late.path(), "join").status.success());
+    cluster.restart_all();
+
+    let file = read(&cluster.file());
+    let other = machine(&cluster);
+    assert!(run(other.path(), &format!("join --from {}", file.nodes[0].udp)).status.success());
+    eventually("it is forgotten", || run(other.path(), "forget 4").status.success());
+
+    cluster.kill(2);
+    let saved = file.nodes[2].directory(cluster.dir.path()).join("members.toml");
+    fs::remove_file(saved).unwrap();
+    cluster.give_file(2, |_| fs::read_to_string(&copy).unwrap());
+    cluster.restart_all();
+
+    let requester = Requester::new(file.keys(cluster.dir.path()).unwrap());
+    let ask = || Remote::ask(&requester, &file.nodes[0].udp.into(), harness::PATIENCE).unwrap();
+    eventually("node 1 has fetched the list", || ask().members().config(5).is_some());
+    assert_eq!(ask().members().config(4), None);
 }
 
 #[test]

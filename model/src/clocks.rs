@@ -14,8 +14,8 @@
 //!
 //! The time is within half of [`MARGIN`] of the true time: 10 ms for the error of a correct clock,
 //! 30 ms for the initial estimate or a round trip, and 10 ms for drift. `chainring check clocks`
-//! checks that. To correct a large error, chrony *slews* the monotonic clock by up to 83 ms a second.
-//! A node sees that from the hardware's clock, and then begins its rounds early.
+//! checks that. To correct a large error, chrony *slews* the monotonic clock by up to 83 ms a
+//! second. A node sees that from the hardware's clock, and then begins its rounds early.
 //!
 //! Nodes of different chains may share a machine, so only the clocks of one chain vote. A node
 //! whose peers' clocks give it no time *adopts* the time of a peer that has one. That adds at most

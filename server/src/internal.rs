@@ -24,6 +24,9 @@ pub const DATA_DIFFERS: &str = crate::status::DATA_DIFFERS;
 /// How a node's refusal of a list of nodes begins if the voters have not decided.
 pub const NOT_AGREED: &str = crate::members::NOT_AGREED;
 
+/// What a node's refusal says of a new node whose number is too low.
+pub const TOO_LATE: &str = crate::members::TOO_LATE;
+
 /// Returns a replica of a chain, which tells it from a later chain with its number.
 pub fn replica_of_chain(cluster: &crate::config::Cluster, chain: u32) -> u32 {
     cluster.newest_replica(chain)

@@ -49,6 +49,9 @@ pub const UNCONFIRMED: &str = "unconfirmed";
 /// them.
 pub(crate) const NOT_AGREED: &str = "the cluster has not agreed on it";
 
+/// What a node's refusal says of a new node whose number is too low. That is final.
+pub(crate) const TOO_LATE: &str = "can no longer join";
+
 /// The nodes of a cluster, as far as one program knows them.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -167,14 +170,21 @@ impl Members {
         self.nodes.iter().find(differs).map(|node| node.id)
     }
 
-    /// See [`numbers::reused`].
-    pub(crate) fn reused_number(&self, other: &Members) -> Option<u32> {
-        numbers::reused((&self.nodes, &self.forgotten), self.highest_ids.node, &other.nodes)
+    /// Finds a new node in `other` whose number some cluster file would never take. The numbers of
+    /// listed nodes count only if `other` has to add its nodes `in_order`.
+    pub(crate) fn late_number(&self, other: &Members, in_order: bool) -> Option<u32> {
+        let own = (&self.nodes[..], &self.forgotten);
+        let overtaken = numbers::overtaken(own, &other.nodes).filter(|_| in_order);
+        numbers::reused(own, self.highest_ids.node, &other.nodes).or(overtaken)
     }
 
-    /// See [`numbers::overtaken`].
-    pub(crate) fn overtaken_number(&self, other: &Members) -> Option<u32> {
-        numbers::overtaken((&self.nodes, &self.forgotten), &other.nodes)
+    /// Returns `other` without the nodes that [`Self::late_number`] finds.
+    pub(crate) fn without_late(&self, other: &Members, in_order: bool) -> Members {
+        let mut rest = other.clone();
+        while let Some(id) = self.late_number(&rest, in_order) {
+            rest.nodes.retain(|node| node.id != id);
+        }
+        rest
     }
 
     /// Finds a node that the two lists have moved equally often, to different addresses. A merge

@@ -102,9 +102,18 @@ fn two_nodes_of_one_number_and_other_clusters_stay_apart() {
 fn the_number_of_a_forgotten_node_is_not_given_to_another() {
     let two = file(&[(2, 10, "b")]);
     let known = forgotten(&two, 2);
-    assert_eq!(known.reused_number(&of(&file(&[(2, 20, "c")]))), Some(2));
-    assert_eq!(known.reused_number(&of(&file(&[(3, 20, "c")]))), None);
-    assert_eq!(known.reused_number(&of(&two)), None, "a file that has missed the removal");
+    let late = |text: &str| known.late_number(&of(text), false);
+    assert_eq!(late(&file(&[(2, 20, "c")])), Some(2));
+    assert_eq!(late(&file(&[(3, 20, "c")])), None);
+    assert_eq!(late(&two), None, "a file that has missed the removal");
+}
+
+#[test]
+fn a_skipped_number_is_left_out_only_where_nodes_join_in_order() {
+    let known = of(&file(&[(3, 10, "b")]));
+    let other = of(&file(&[(2, 20, "c"), (4, 30, "d")]));
+    assert_eq!(known.without_late(&other, false), other);
+    assert_eq!(known.without_late(&other, true), of(&file(&[(4, 30, "d")])));
 }
 
 #[test]

@@ -7,7 +7,7 @@
 use super::file::{self, base_of};
 use chainring::address::Address;
 use chainring::config::{self, KEY_FILE, KeysError, NodeConfig, Protocol};
-use chainring::internal::{ClusterFile, NOT_AGREED, Unconfirmed, tell_members};
+use chainring::internal::{ClusterFile, NOT_AGREED, TOO_LATE, Unconfirmed, tell_members};
 use chainring::members::{Members, Remote};
 use chainring::status::NodeHealth;
 use chainring_commands::Level;
@@ -124,7 +124,7 @@ impl Known {
             told.inspect_err(|why| is_open.set(is_open.get() || may_take_effect(why)))
         };
         while let Err(why) = tell(first) {
-            let may_pass = has_removal || lacks_voters(&why);
+            let may_pass = has_removal && !is_too_late(&why) || lacks_voters(&why);
             if may_pass && start.elapsed() < UNTIL_SILENT {
                 std::thread::sleep(GRACE);
             } else if may_pass && others.iter().any(|(_, other)| tell(other).is_ok()) {
@@ -290,6 +290,10 @@ fn explain(id: u32, why: Unconfirmed, is_open: bool) -> String {
 
 fn lacks_voters(why: &Unconfirmed) -> bool {
     matches!(why, Unconfirmed::Refused(why) if why.contains(NOT_AGREED))
+}
+
+fn is_too_late(why: &Unconfirmed) -> bool {
+    matches!(why, Unconfirmed::Refused(why) if why.contains(TOO_LATE))
 }
 
 fn may_take_effect(why: &Unconfirmed) -> bool {

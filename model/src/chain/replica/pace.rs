@@ -10,9 +10,9 @@
 //! tail then commits what has waited, starts over, and halves those messages.
 //!
 //! After the handover, writes wait for the committed entries that the learner lacks, and for those
-//! that have waited. How long that takes depends on the link, and not only on the bytes. So the tail
-//! hands over only if the former have at most a message's worth of values, and are either few and
-//! short or younger than [`MAX_LAG`].
+//! that have waited. How long that takes depends on the link, and not only on the bytes. So the
+//! tail hands over only if the former have at most a message's worth of values, and are either few
+//! and short or younger than [`MAX_LAG`].
 
 use super::{PART_BYTES, Replica, State};
 use crate::chain::wire::PARTIAL_FAILURES;

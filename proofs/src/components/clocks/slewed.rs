@@ -1,7 +1,7 @@
 //! A model of a node whose clocks a time daemon slews, while its peers answer promptly.
 //!
-//! Each timer fires when the actor has asked for it. The slew may begin after any event of the first
-//! round, and moves the node's wall clock and its monotonic clock alike.
+//! Each timer fires when the actor has asked for it. The slew may begin after any event of the
+//! first round, and moves the node's wall clock and its monotonic clock alike.
 
 use super::{ACCURATE, ERROR, MS, PROMPT, YEAR};
 use crate::components::System;

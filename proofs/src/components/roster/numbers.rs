@@ -2,7 +2,8 @@
 //!
 //! Each machine has a cluster file. A command first updates its file from the agreed list, and may
 //! be held up for any time before it tells the cluster of its change. A `join` skips a number if a
-//! directory of that name is left over.
+//! directory of that name is left over. A node of an offline `join` meets the same checks when a
+//! peer passes it on, so it counts as one whose command was held up.
 
 use super::{List, Listed, System};
 use chainring_model::internal::numbers::{is_unused, overtaken, reused};
@@ -16,8 +17,8 @@ const COMMANDS: u32 = 4;
 pub(super) fn system() -> System {
     System::new(
         "roster-numbers",
-        "1 node and 3 cluster files; 4 joins or removals that overlap in any way; a join may skip \
-         a number",
+        "1 node and 3 cluster files; 4 joins, removals or replacements that overlap in any way; a \
+         join may skip a number",
         Numbers,
         &[
             ("a node joins with a removed node's number", Check::Reused, TAKEN),
@@ -60,6 +61,7 @@ struct World {
 enum Command {
     Join { skipped: u32 },
     Remove { number: u32 },
+    Replace { number: u32 },
 }
 
 #[derive(Clone, Debug)]
@@ -100,6 +102,10 @@ impl File {
                 file.list.removed.insert(file.list.nodes.remove(place).id);
                 file.highest = self.last_number();
             }
+            Command::Replace { number } => {
+                let rest = self.after(Command::Remove { number }, replica)?;
+                file = rest.after(Command::Join { skipped: 0 }, replica)?;
+            }
         }
         Some(file)
     }
@@ -138,7 +144,9 @@ impl Model for Numbers {
                 let nodes = &world.agreed.list.nodes;
                 let removable = nodes.iter().filter(|_| nodes.len() > 1);
                 let removals = removable.map(|it| Command::Remove { number: it.number });
-                actions.extend(removals.chain(joins).map(|command| Action::Begin(at, command)));
+                let replacement = nodes.last().map(|it| Command::Replace { number: it.number });
+                let commands = removals.chain(replacement).chain(joins);
+                actions.extend(commands.map(|command| Action::Begin(at, command)));
             }
         }
     }

@@ -7,7 +7,7 @@
 
 use super::{Membership, note};
 use crate::config::{Settings, UNRESOLVED};
-use crate::members::{Answer, Members, Question, Remote};
+use crate::members::{Answer, Members, Question, Remote, TOO_LATE};
 use chainring_model::roster::Standing;
 use chainring_runtime::codec;
 use chainring_runtime::transport::Transport;
@@ -84,12 +84,12 @@ pub(super) async fn ask(members: Arc<Membership>, transport: Arc<OnceLock<Transp
         while let Some(asked) = asking.join_next().await {
             let Ok(Some((id, peer, digests, remote))) = asked else { continue };
             members.note_record(id, peer, remote.members());
-            match describe_conflict(&known, remote.members()) {
+            match describe_conflict(&known, remote.members(), members.has_agreed_list()) {
                 // This peer is asked again, so that the warning lasts as long as its cause.
                 Some(conflict) => conflicts.push(conflict),
                 None => exchanged.extend(digests.map(|digests| (peer, digests))),
             }
-            if let Err(why) = members.learn(remote.members()) {
+            if let Err(why) = learn_from_peer(&members, remote.members()) {
                 failures.push(format!("it cannot take the members that {peer} knows: {why}"));
             }
         }
@@ -103,16 +103,28 @@ pub(super) async fn ask(members: Arc<Membership>, transport: Arc<OnceLock<Transp
     }
 }
 
-/// Returns a warning if two lists give one number to different nodes, which no merge resolves.
-fn describe_conflict(own: &Members, other: &Members) -> Option<String> {
-    if let Some(id) = other.reused_number(own) {
-        return Some(format!(
-            "it lists a node {id}, but a peer has removed another node with that number, so the \
-             listed one cannot join. Stop node {id}, and add a new node with a running member's \
-             cluster file"
-        ));
+/// Merges a peer's list, apart from the nodes that a relay of it would be refused for.
+fn learn_from_peer(members: &Membership, other: &Members) -> Result<(), String> {
+    let in_order = members.has_agreed_list();
+    let is_late = members.lock().known.late_number(other, in_order).is_some();
+    if is_late {
+        // A node of the agreed list is never late. This one may have lacked it for a conflict.
+        _ = members.learn_agreed(&members.metadata.current().list);
     }
-    let id = own.conflict(other)?;
+    let rest = members.lock().known.without_late(other, in_order);
+    members.learn(&rest)
+}
+
+/// Returns a warning if a peer will never take a node of this one's list.
+fn describe_conflict(own: &Members, other: &Members, in_order: bool) -> Option<String> {
+    let Some(id) = own.conflict(other) else {
+        let id = other.late_number(own, in_order)?;
+        return Some(format!(
+            "it lists a node {id} that {TOO_LATE}, because a peer knows that number or a higher \
+             one as given out. Stop node {id}, run `chainring forget {id}` with the cluster file \
+             that added it, and add a new node"
+        ));
+    };
     let entry = |list: &Members| {
         let replica = list.config(id)?.replica;
         Some(format!("the one at {} (replica {replica})", list.addresses(id)?.udp))
@@ -200,24 +212,21 @@ async fn reply(members: &Membership, taken: Result<(), String>) -> Answer {
     taken.map_or_else(|why| Answer::refused(&why), |()| Answer::Taken)
 }
 
-/// Checks a list. With `is_final`, another node has accepted its changes.
+/// Checks a list. With `is_final`, another node has accepted its moves and removals.
 fn check(members: &Membership, received: &Members, is_final: bool) -> Result<(), String> {
     if let Some(id) = members.lock().known.conflict(received) {
         return Err(format!("the cluster has another node {id} already"));
     }
-    if let Some(id) = members.lock().known.reused_number(received) {
+    // Relays can overtake each other. Only an agreed list makes up for one that is refused.
+    let in_order = !is_final || members.has_agreed_list();
+    if let Some(id) = members.lock().known.late_number(received, in_order) {
         return Err(format!(
-            "the cluster has removed another node {id}. Try again, or use a running node's file"
+            "node {id} {TOO_LATE}, because the cluster has given out that number or a higher one. \
+             If this cluster file lists that node, run `chainring forget {id}`. Then try again"
         ));
     }
     if is_final {
         return Ok(());
-    }
-    if let Some(id) = members.lock().known.overtaken_number(received) {
-        return Err(format!(
-            "a node with a higher number has joined before node {id}. Try again, or use a running \
-             node's file"
-        ));
     }
     if let Some(id) = members.lock().known.rival_move(received) {
         return Err(format!("node {id} has just been moved by another command: try again"));

@@ -167,8 +167,8 @@ fn number(node: Id) -> u32 {
     usize::from(node) as u32
 }
 
-/// Gives the actor the readings of its clocks. Uses the fastest of three attempts, since the process
-/// may be paused between the monotonic clock and the wall clock.
+/// Gives the actor the readings of its clocks. Uses the fastest of three attempts, since the
+/// process may be paused between the monotonic clock and the wall clock.
 fn read_clocks(actor: &mut ClockActor, dir: &Path) {
     let shift = shift(dir);
     let tries = [(); 3].map(|()| {
