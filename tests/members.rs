@@ -1,6 +1,7 @@
 //! Membership lives in the cluster: no test here copies a cluster file after the first start.
 
 use crate::harness::{self, Cluster, Process, Protocol, answer, chainring, eventually, output};
+use crate::metadata::last_restore;
 use chainring::config::{self, Addresses, Tuning};
 use chainring::local::ports::somewhere;
 use chainring::members::{Members, Remote};
@@ -225,7 +226,7 @@ fn a_late_join_is_refused_if_its_number_was_given_out_and_forgotten_meanwhile() 
     let _late = start(&cluster, late.path(), 2);
     let log = cluster.dir.path().join("log-elsewhere-2");
     eventually("the node says why it stays out", || {
-        fs::read_to_string(&log).unwrap().contains("a node 2 that can no longer join")
+        fs::read_to_string(&log).unwrap().contains("node 2 can no longer join")
     });
     let why = refusal(late.path(), "join");
     assert!(why.contains("node 2 can no longer join"), "{why}");
@@ -266,6 +267,7 @@ fn a_node_does_not_spread_a_late_node_of_its_file() {
     assert!(run(late.path(), "join").status.success());
     assert!(run(late.path(), "join").status.success());
     cluster.restart_all();
+    last_restore(&cluster, 0); // waits until changes are agreed
 
     let file = read(&cluster.file());
     let other = machine(&cluster);

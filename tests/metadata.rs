@@ -32,7 +32,7 @@ fn is_in_cluster_mode(cluster: &Cluster, node: usize) -> bool {
 }
 
 /// Returns the version in which the last restore began, once the node has the metadata.
-fn last_restore(cluster: &Cluster, node: usize) -> u64 {
+pub fn last_restore(cluster: &Cluster, node: usize) -> u64 {
     let ask = || redis::cmd("CHAINRING").arg("LASTRESTORE").query(&mut cluster.connect(node));
     answer::<(u64, bool, u64)>(ask).0
 }

@@ -178,10 +178,10 @@ impl Members {
         numbers::reused(own, self.highest_ids.node, &other.nodes).or(overtaken)
     }
 
-    /// Returns `other` without the nodes that [`Self::late_number`] finds.
-    pub(crate) fn without_late(&self, other: &Members, in_order: bool) -> Members {
+    /// Returns `other` without the nodes that cannot follow this list's in order.
+    pub(crate) fn without_late(&self, other: &Members) -> Members {
         let mut rest = other.clone();
-        while let Some(id) = self.late_number(&rest, in_order) {
+        while let Some(id) = self.late_number(&rest, true) {
             rest.nodes.retain(|node| node.id != id);
         }
         rest

@@ -112,8 +112,8 @@ fn the_number_of_a_forgotten_node_is_not_given_to_another() {
 fn a_skipped_number_is_left_out_only_where_nodes_join_in_order() {
     let known = of(&file(&[(3, 10, "b")]));
     let other = of(&file(&[(2, 20, "c"), (4, 30, "d")]));
-    assert_eq!(known.without_late(&other, false), other);
-    assert_eq!(known.without_late(&other, true), of(&file(&[(4, 30, "d")])));
+    assert_eq!(known.late_number(&other, false), None);
+    assert_eq!(known.without_late(&other), of(&file(&[(4, 30, "d")])));
 }
 
 #[test]

@@ -23,6 +23,11 @@ impl Membership {
             && self.cluster().sealed
     }
 
+    /// Returns the last agreed list that this node has heard of.
+    pub(super) fn agreed(&self) -> Option<Members> {
+        Members::parse(&self.metadata.current().list.text).ok()
+    }
+
     /// Returns whether a list adds a node to this one's, or removes one.
     pub(super) fn has_other_nodes(&self, other: &Members) -> bool {
         let known = &self.lock().known;
@@ -58,6 +63,8 @@ impl Membership {
             let known = self.lock().known.clone();
             let mut changed = known.clone();
             changed.merge(&check(&known)?);
+            // A node that the change removes may have hidden an agreed one with the same number.
+            self.agreed().inspect(|agreed| changed.merge(agreed));
             if changed == known {
                 return Ok(());
             }

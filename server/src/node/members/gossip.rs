@@ -103,26 +103,24 @@ pub(super) async fn ask(members: Arc<Membership>, transport: Arc<OnceLock<Transp
     }
 }
 
-/// Merges a peer's list, apart from the nodes that a relay of it would be refused for.
+/// Merges a peer's list, apart from the nodes that are too late for the agreed list. This node's
+/// own list cannot decide that, since it may lack a member with a lower number.
 fn learn_from_peer(members: &Membership, other: &Members) -> Result<(), String> {
-    let in_order = members.has_agreed_list();
-    let is_late = members.lock().known.late_number(other, in_order).is_some();
-    if is_late {
-        // A node of the agreed list is never late. This one may have lacked it for a conflict.
-        _ = members.learn_agreed(&members.metadata.current().list);
+    match members.agreed() {
+        Some(agreed) => members.learn(&agreed.without_late(other)),
+        None => members.learn(other),
     }
-    let rest = members.lock().known.without_late(other, in_order);
-    members.learn(&rest)
 }
 
-/// Returns a warning if a peer will never take a node of this one's list.
+/// Returns a warning if a peer does not take a node of this one's list.
 fn describe_conflict(own: &Members, other: &Members, in_order: bool) -> Option<String> {
     let Some(id) = own.conflict(other) else {
         let id = other.late_number(own, in_order)?;
         return Some(format!(
-            "it lists a node {id} that {TOO_LATE}, because a peer knows that number or a higher \
-             one as given out. Stop node {id}, run `chainring forget {id}` with the cluster file \
-             that added it, and add a new node"
+            "a peer says that node {id} {TOO_LATE}, because it knows that number or a higher one \
+             as given out. If node {id} is a member, copy its cluster file to the nodes that lack \
+             it. Otherwise stop node {id}, run `chainring forget {id}` with the cluster file that \
+             added it, and add a new node"
         ));
     };
     let entry = |list: &Members| {
@@ -217,12 +215,13 @@ fn check(members: &Membership, received: &Members, is_final: bool) -> Result<(),
     if let Some(id) = members.lock().known.conflict(received) {
         return Err(format!("the cluster has another node {id} already"));
     }
-    // Relays can overtake each other. Only an agreed list makes up for one that is refused.
-    let in_order = !is_final || members.has_agreed_list();
-    if let Some(id) = members.lock().known.late_number(received, in_order) {
+    // Relays can overtake each other, so only the agreed list says in which order they came.
+    let late = members.lock().known.late_number(received, !is_final);
+    if let Some(id) = late.or_else(|| late_for_agreed(members, received)) {
         return Err(format!(
             "node {id} {TOO_LATE}, because the cluster has given out that number or a higher one. \
-             If this cluster file lists that node, run `chainring forget {id}`. Then try again"
+             Try again. If this cluster file lists that node, first run `chainring forget {id}`, \
+             or take a member's file"
         ));
     }
     if is_final {
@@ -232,4 +231,10 @@ fn check(members: &Membership, received: &Members, is_final: bool) -> Result<(),
         return Err(format!("node {id} has just been moved by another command: try again"));
     }
     members.check_removals(received)
+}
+
+/// Finds a node that is new to this one, and too late for the agreed list.
+fn late_for_agreed(members: &Membership, received: &Members) -> Option<u32> {
+    let late = members.agreed()?.late_number(received, true)?;
+    members.lock().known.config(late).is_none().then_some(late)
 }
