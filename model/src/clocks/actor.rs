@@ -26,7 +26,7 @@ const SILENT_ROUNDS: u8 = 10;
 const SLEW_INTERVAL: Micros = 50_000;
 const MAX_SLEW: Micros = 2_000;
 
-/// The actor's timer. It fires every [`SLEW_INTERVAL`] until the next round begins.
+/// The actor's timer. It fires for each check of the slew, until the next round begins.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct NextRound {
     /// The monotonic time at which the round begins at the latest.
