@@ -124,7 +124,7 @@ impl Known {
             told.inspect_err(|why| is_open.set(is_open.get() || may_take_effect(why)))
         };
         while let Err(why) = tell(first) {
-            let may_pass = has_removal && !is_too_late(&why) || lacks_voters(&why);
+            let may_pass = has_removal && !says(&why, TOO_LATE) || says(&why, NOT_AGREED);
             if may_pass && start.elapsed() < UNTIL_SILENT {
                 std::thread::sleep(GRACE);
             } else if may_pass && others.iter().any(|(_, other)| tell(other).is_ok()) {
@@ -288,16 +288,13 @@ fn explain(id: u32, why: Unconfirmed, is_open: bool) -> String {
     }
 }
 
-fn lacks_voters(why: &Unconfirmed) -> bool {
-    matches!(why, Unconfirmed::Refused(why) if why.contains(NOT_AGREED))
-}
-
-fn is_too_late(why: &Unconfirmed) -> bool {
-    matches!(why, Unconfirmed::Refused(why) if why.contains(TOO_LATE))
+/// Returns whether a node has refused with these words.
+fn says(why: &Unconfirmed, words: &str) -> bool {
+    matches!(why, Unconfirmed::Refused(why) if why.contains(words))
 }
 
 fn may_take_effect(why: &Unconfirmed) -> bool {
-    matches!(why, Unconfirmed::Unanswered(_)) || lacks_voters(why)
+    matches!(why, Unconfirmed::Unanswered(_)) || says(why, NOT_AGREED)
 }
 
 /// Describes for the user how far a change has spread, given that `told` nodes accepted it.
