@@ -48,6 +48,20 @@ fn machine(cluster: &Cluster) -> TempDir {
     dir
 }
 
+/// Returns a machine that has added nodes to its own cluster file while no node ran.
+fn join_offline(cluster: &mut Cluster, nodes: usize) -> TempDir {
+    let late = machine(cluster);
+    fs::copy(cluster.file(), late.path().join("cluster.toml")).unwrap();
+    cluster.stop();
+    (0..nodes).for_each(|_| assert!(run(late.path(), "join").status.success()));
+    cluster.restart_all();
+    late
+}
+
+fn text_of_file(machine: &TempDir) -> String {
+    fs::read_to_string(machine.path().join("cluster.toml")).unwrap()
+}
+
 fn start(cluster: &Cluster, dir: &Path, id: u32) -> Process {
     let mut node = chainring();
     node.args(["node", "--with-parent", "--id", &id.to_string()]).current_dir(dir);
@@ -204,12 +218,7 @@ fn of_two_moves_of_one_node_at_once_the_second_is_refused() {
 #[test]
 fn a_late_join_is_refused_if_its_number_was_given_out_and_forgotten_meanwhile() {
     let mut cluster = Cluster::start(1);
-    let late = machine(&cluster);
-    let copy = late.path().join("cluster.toml");
-    fs::copy(cluster.file(), &copy).unwrap();
-    cluster.stop();
-    assert!(run(late.path(), "join").status.success());
-    cluster.restart_all();
+    let late = join_offline(&mut cluster, 2);
 
     let file = read(&cluster.file());
     let other = machine(&cluster);
@@ -218,7 +227,7 @@ fn a_late_join_is_refused_if_its_number_was_given_out_and_forgotten_meanwhile() 
 
     let requester = Requester::new(file.keys(cluster.dir.path()).unwrap());
     let node = Remote::ask(&requester, &file.nodes[0].udp.into(), harness::PATIENCE).unwrap();
-    let members = Members::of_file(&fs::read_to_string(copy).unwrap()).unwrap();
+    let members = Members::of_file(&text_of_file(&late)).unwrap();
     for told in [node.tell(&members), node.relay(&members)] {
         assert!(matches!(&told, Err(why) if why.contains("node 2 can no longer join")), "{told:?}");
     }
@@ -228,8 +237,9 @@ fn a_late_join_is_refused_if_its_number_was_given_out_and_forgotten_meanwhile() 
     eventually("the node says why it stays out", || {
         fs::read_to_string(&log).unwrap().contains("node 2 can no longer join")
     });
-    let why = refusal(late.path(), "join");
-    assert!(why.contains("node 2 can no longer join"), "{why}");
+    for why in ["join", "replace 3"].map(|line| refusal(late.path(), line)) {
+        assert!(why.contains("node 2 can no longer join"), "{why}");
+    }
 }
 
 /// A removal that has begun meanwhile would record the higher number, and its file would then never
@@ -237,12 +247,7 @@ fn a_late_join_is_refused_if_its_number_was_given_out_and_forgotten_meanwhile() 
 #[test]
 fn a_late_join_is_refused_if_another_has_skipped_its_number() {
     let mut cluster = Cluster::start(1);
-    let late = machine(&cluster);
-    let copy = late.path().join("cluster.toml");
-    fs::copy(cluster.file(), &copy).unwrap();
-    cluster.stop();
-    assert!(run(late.path(), "join").status.success());
-    cluster.restart_all();
+    let late = join_offline(&mut cluster, 1);
 
     let file = read(&cluster.file());
     let join = format!("join --from {}", file.nodes[0].udp);
@@ -260,13 +265,7 @@ fn a_late_join_is_refused_if_another_has_skipped_its_number() {
 #[test]
 fn a_node_does_not_spread_a_late_node_of_its_file() {
     let mut cluster = Cluster::start(3);
-    let late = machine(&cluster);
-    let copy = late.path().join("cluster.toml");
-    fs::copy(cluster.file(), &copy).unwrap();
-    cluster.stop();
-    assert!(run(late.path(), "join").status.success());
-    assert!(run(late.path(), "join").status.success());
-    cluster.restart_all();
+    let late = join_offline(&mut cluster, 2);
     last_restore(&cluster, 0); // waits until changes are agreed
 
     let file = read(&cluster.file());
@@ -277,13 +276,38 @@ fn a_node_does_not_spread_a_late_node_of_its_file() {
     cluster.kill(2);
     let saved = file.nodes[2].directory(cluster.dir.path()).join("members.toml");
     fs::remove_file(saved).unwrap();
-    cluster.give_file(2, |_| fs::read_to_string(&copy).unwrap());
+    cluster.give_file(2, |_| text_of_file(&late));
     cluster.restart_all();
 
     let requester = Requester::new(file.keys(cluster.dir.path()).unwrap());
     let ask = || Remote::ask(&requester, &file.nodes[0].udp.into(), harness::PATIENCE).unwrap();
     eventually("node 1 has fetched the list", || ask().members().config(5).is_some());
     assert_eq!(ask().members().config(4), None);
+}
+
+#[test]
+fn forgetting_one_of_two_nodes_with_one_number_keeps_the_agreed_one() {
+    let mut cluster = Cluster::start(1);
+    let late = join_offline(&mut cluster, 1);
+    last_restore(&cluster, 0); // waits until changes are agreed
+
+    let file = read(&cluster.file());
+    let other = machine(&cluster);
+    assert!(run(other.path(), &format!("join --from {}", file.nodes[0].udp)).status.success());
+    let agreed = read(&other.path().join("cluster.toml")).nodes[1].replica;
+
+    cluster.kill(0);
+    fs::remove_file(file.nodes[0].directory(cluster.dir.path()).join("members.toml")).unwrap();
+    cluster.give_file(0, |_| text_of_file(&late));
+    cluster.restart_all();
+    last_restore(&cluster, 0);
+
+    let requester = Requester::new(file.keys(cluster.dir.path()).unwrap());
+    let ask = || Remote::ask(&requester, &file.nodes[0].udp.into(), harness::PATIENCE).unwrap();
+    let second = || ask().members().config(2).map(|node| node.replica);
+    assert_ne!(second(), Some(agreed));
+    eventually("it is forgotten", || run(late.path(), "forget 2").status.success());
+    assert_eq!(second(), Some(agreed));
 }
 
 #[test]

@@ -170,20 +170,29 @@ impl Members {
         self.nodes.iter().find(differs).map(|node| node.id)
     }
 
-    /// Finds a new node in `other` whose number some cluster file would never take. The numbers of
-    /// listed nodes count only if `other` has to add its nodes `in_order`.
-    pub(crate) fn late_number(&self, other: &Members, in_order: bool) -> Option<u32> {
+    /// Finds the new nodes in `other` whose numbers some cluster file would never take. The numbers
+    /// of listed nodes count only if `other` has to add its nodes `in_order`.
+    pub(crate) fn late_numbers(&self, other: &Members, in_order: bool) -> Vec<u32> {
         let own = (&self.nodes[..], &self.forgotten);
-        let overtaken = numbers::overtaken(own, &other.nodes).filter(|_| in_order);
-        numbers::reused(own, self.highest_ids.node, &other.nodes).or(overtaken)
+        let is_late = |node: &&NodeTable| {
+            let alone = std::slice::from_ref(*node);
+            numbers::reused(own, self.highest_ids.node, alone).is_some()
+                || in_order && numbers::overtaken(own, alone).is_some()
+        };
+        other.nodes.iter().filter(is_late).map(|node| node.id).collect()
     }
 
-    /// Returns `other` without the nodes that cannot follow this list's in order.
-    pub(crate) fn without_late(&self, other: &Members) -> Members {
-        let mut rest = other.clone();
-        while let Some(id) = self.late_number(&rest, true) {
-            rest.nodes.retain(|node| node.id != id);
-        }
+    /// Returns `other` without the nodes that this list has, or has forgotten.
+    pub(crate) fn additions(&self, other: &Members) -> Members {
+        let mut added = other.clone();
+        added.nodes.retain(|node| !self.has(node) && !self.has_forgotten(node));
+        added
+    }
+
+    /// Returns this list without the nodes of these numbers. It does not forget them.
+    pub(crate) fn without(&self, numbers: &[u32]) -> Members {
+        let mut rest = self.clone();
+        rest.nodes.retain(|node| !numbers.contains(&node.id));
         rest
     }
 

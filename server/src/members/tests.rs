@@ -102,18 +102,30 @@ fn two_nodes_of_one_number_and_other_clusters_stay_apart() {
 fn the_number_of_a_forgotten_node_is_not_given_to_another() {
     let two = file(&[(2, 10, "b")]);
     let known = forgotten(&two, 2);
-    let late = |text: &str| known.late_number(&of(text), false);
-    assert_eq!(late(&file(&[(2, 20, "c")])), Some(2));
-    assert_eq!(late(&file(&[(3, 20, "c")])), None);
-    assert_eq!(late(&two), None, "a file that has missed the removal");
+    let late = |text: &str| known.late_numbers(&of(text), false);
+    assert_eq!(late(&file(&[(2, 20, "c")])), [2]);
+    assert!(late(&file(&[(3, 20, "c")])).is_empty());
+    assert!(late(&two).is_empty(), "a file that has missed the removal");
 }
 
 #[test]
-fn a_skipped_number_is_left_out_only_where_nodes_join_in_order() {
+fn a_skipped_number_is_late_only_where_nodes_join_in_order() {
     let known = of(&file(&[(3, 10, "b")]));
     let other = of(&file(&[(2, 20, "c"), (4, 30, "d")]));
-    assert_eq!(known.late_number(&other, false), None);
-    assert_eq!(known.without_late(&other), of(&file(&[(4, 30, "d")])));
+    assert!(known.late_numbers(&other, false).is_empty());
+    assert_eq!(known.late_numbers(&other, true), [2]);
+}
+
+#[test]
+fn a_late_node_is_found_behind_one_that_is_known_already() {
+    let agreed = of(&file(&[(4, 10, "b")]));
+    let known = of(&file(&[(2, 20, "c"), (4, 10, "b"), (6, 50, "f")]));
+    let late = |other: &Members| agreed.late_numbers(&known.additions(other), true);
+    assert_eq!(late(&of(&file(&[(2, 20, "c"), (3, 30, "d"), (5, 40, "e")]))), [3]);
+
+    let mut replaced = of(&file(&[(4, 60, "g")]));
+    replaced.forget(agreed.config(4).unwrap());
+    assert_eq!(late(&replaced), [4]);
 }
 
 #[test]

@@ -24,8 +24,17 @@ impl Membership {
     }
 
     /// Returns the last agreed list that this node has heard of.
-    pub(super) fn agreed(&self) -> Option<Members> {
+    fn agreed(&self) -> Option<Members> {
         Members::parse(&self.metadata.current().list.text).ok()
+    }
+
+    /// Finds the nodes in `other` that are new to this node, and too late for the agreed list. This
+    /// node's own list cannot decide that, since it may lack a member with a lower number.
+    pub(super) fn late_additions(&self, other: &Members) -> Vec<u32> {
+        let added = self.lock().known.additions(other);
+        // Most lists add no node, and then the agreed one need not be parsed.
+        let agreed = added.replicas().next().and_then(|_| self.agreed());
+        agreed.map_or_else(Vec::new, |agreed| agreed.late_numbers(&added, true))
     }
 
     /// Returns whether a list adds a node to this one's, or removes one.
@@ -50,6 +59,10 @@ impl Membership {
 
     /// Has the cluster agree on a change. `check` gets this node's list once that has all earlier
     /// changes, and returns the entries to merge into it.
+    ///
+    /// The whole list is submitted, even with a late node from this node's cluster file. The change
+    /// may depend on that node. Without it, the others could not apply the list, which would block
+    /// all later changes.
     ///
     /// # Errors
     /// The refusal of `check`, or a sentence with [`NOT_AGREED`] if the voters do not answer.

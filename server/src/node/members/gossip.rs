@@ -89,7 +89,8 @@ pub(super) async fn ask(members: Arc<Membership>, transport: Arc<OnceLock<Transp
                 Some(conflict) => conflicts.push(conflict),
                 None => exchanged.extend(digests.map(|digests| (peer, digests))),
             }
-            if let Err(why) = learn_from_peer(&members, remote.members()) {
+            let late = members.late_additions(remote.members());
+            if let Err(why) = members.learn(&remote.members().without(&late)) {
                 failures.push(format!("it cannot take the members that {peer} knows: {why}"));
             }
         }
@@ -103,24 +104,15 @@ pub(super) async fn ask(members: Arc<Membership>, transport: Arc<OnceLock<Transp
     }
 }
 
-/// Merges a peer's list, apart from the nodes that are too late for the agreed list. This node's
-/// own list cannot decide that, since it may lack a member with a lower number.
-fn learn_from_peer(members: &Membership, other: &Members) -> Result<(), String> {
-    match members.agreed() {
-        Some(agreed) => members.learn(&agreed.without_late(other)),
-        None => members.learn(other),
-    }
-}
-
 /// Returns a warning if a peer does not take a node of this one's list.
 fn describe_conflict(own: &Members, other: &Members, in_order: bool) -> Option<String> {
     let Some(id) = own.conflict(other) else {
-        let id = other.late_number(own, in_order)?;
+        let id = *other.late_numbers(own, in_order).first()?;
         return Some(format!(
-            "a peer says that node {id} {TOO_LATE}, because it knows that number or a higher one \
-             as given out. If node {id} is a member, copy its cluster file to the nodes that lack \
-             it. Otherwise stop node {id}, run `chainring forget {id}` with the cluster file that \
-             added it, and add a new node"
+            "a peer says that node {id} {TOO_LATE}, because the cluster has given that number or a \
+             higher one to another node. If node {id} is a member, copy its cluster file to the \
+             nodes that lack it, and restart them one at a time. Otherwise stop node {id}, run \
+             `chainring forget {id}` with the cluster file that added it, and add a new node"
         ));
     };
     let entry = |list: &Members| {
@@ -216,8 +208,9 @@ fn check(members: &Membership, received: &Members, is_final: bool) -> Result<(),
         return Err(format!("the cluster has another node {id} already"));
     }
     // Relays can overtake each other, so only the agreed list says in which order they came.
-    let late = members.lock().known.late_number(received, !is_final);
-    if let Some(id) = late.or_else(|| late_for_agreed(members, received)) {
+    let mut late = members.lock().known.late_numbers(received, !is_final);
+    late.extend(members.late_additions(received));
+    if let Some(id) = late.first() {
         return Err(format!(
             "node {id} {TOO_LATE}, because the cluster has given out that number or a higher one. \
              Try again. If this cluster file lists that node, first run `chainring forget {id}`, \
@@ -231,10 +224,4 @@ fn check(members: &Membership, received: &Members, is_final: bool) -> Result<(),
         return Err(format!("node {id} has just been moved by another command: try again"));
     }
     members.check_removals(received)
-}
-
-/// Finds a node that is new to this one, and too late for the agreed list.
-fn late_for_agreed(members: &Membership, received: &Members) -> Option<u32> {
-    let late = members.agreed()?.late_number(received, true)?;
-    members.lock().known.config(late).is_none().then_some(late)
 }
